@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A segment whose object a lifecycle rule has archived stays local, the status reports that, and
@@ -26,11 +26,11 @@ func TestArchivedObject(t *testing.T) {
 		}
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if r.Evicted.Segments != 2 || r.Stayed[volume.ReasonArchived].Segments != 1 {
+		if r.Evicted.Segments != 2 || r.Stayed[status.ReasonArchived].Segments != 1 {
 			t.Errorf("%+v", r)
 		}
 		w.want("a-0", "urrl")
-		if s := w.b.Status(); w.notEvictable(volume.ReasonArchived) != 1 {
+		if s := w.b.Status(); w.notEvictable(status.ReasonArchived) != 1 {
 			t.Errorf("the status says %v", s.NotEvictableBytes)
 		}
 	})

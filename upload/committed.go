@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Readers of the store return every record of an uploaded segment. But Kafka also seals segments
@@ -59,10 +60,10 @@ func (u *uploader) hasWatermarks() bool { return u.b.volume.Table.Broker().Kind(
 // uncommittedReason returns why the segments in u.uncommitted stay local.
 func (u *uploader) uncommittedReason() layout.Reason {
 	if !u.hasWatermarks() {
-		return volume.ReasonInWAL
+		return status.ReasonInWAL
 	}
 	if u.watermarksFail.Load() {
-		return volume.ReasonBounds
+		return status.ReasonBounds
 	}
 	return layout.HighWatermark
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestUploadAwaitsHighWatermark(t *testing.T) {
@@ -66,7 +66,7 @@ func TestUnreadableCheckpointCommitsNothing(t *testing.T) {
 		w.open()
 		w.after(time.Minute)
 		w.want("t-0", "ll")
-		if got := w.notEvictable(volume.ReasonBounds); got != 1 {
+		if got := w.notEvictable(status.ReasonBounds); got != 1 {
 			t.Errorf("the reasons are %v", got)
 		}
 

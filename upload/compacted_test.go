@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 var (
@@ -124,7 +125,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 		r.mount()
 		r.after(2 * time.Minute)
 		r.want("t-0", "lll")
-		r.wantWhy(volume.ReasonTieringOff)
+		r.wantWhy(status.ReasonTieringOff)
 	})
 }
 
@@ -179,7 +180,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 			t.Errorf("the first segment stays %+v", stay)
 		}
 		result, err := w.b.EvictNow(w.t.Context(), nil, false, nil)
-		if err != nil || result.NotDue[ReasonTopicUnknown].Segments != 2 {
+		if err != nil || result.NotDue[status.ReasonTopicUnknown].Segments != 2 {
 			t.Errorf("not due: %v: %v", result.NotDue, err)
 		}
 		used.Store(95 << 20)

@@ -197,7 +197,7 @@ func (r *request) repair(ctx context.Context, s volume.Suspect, dryRun bool) {
 // countRepair counts a segment as repaired, or under the reason for which its repair has failed.
 func (r *request) countRepair(p *volume.Partition, rec marker.Marker, err error) {
 	path := p.Path() + "/" + backing.SegmentName(rec.Start)
-	forOperator := []layout.Reason{volume.ReasonBrokerMustStop, volume.ReasonDisputed, volume.ReasonRemovedAtEnd}
+	forOperator := []layout.Reason{status.ReasonBrokerMustStop, status.ReasonDisputed, status.ReasonRemovedAtEnd}
 	refused, isRefusal := errors.AsType[*volume.Refused](err)
 
 	switch {
@@ -207,7 +207,7 @@ func (r *request) countRepair(p *volume.Partition, rec marker.Marker, err error)
 	case isRefusal && slices.Contains(forOperator, refused.Reason):
 		r.countStayed(refused.Reason, rec.Size)
 	default:
-		r.countStayed(volume.ReasonDamaged, rec.Size)
+		r.countStayed(status.ReasonDamaged, rec.Size)
 		r.noteCause(p, err)
 	}
 }

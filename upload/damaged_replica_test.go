@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A diskFault changes a sealed segment without the mount.
@@ -165,7 +166,7 @@ func TestLateGoodCopy(t *testing.T) {
 				damaged.start(false)
 				w.after(share.StaggerWindow + time.Minute)
 				s := damaged.first()
-				seemsIntact := s.Anomaly() != volume.ReasonUnverified && !s.Empty
+				seemsIntact := s.Anomaly() != status.ReasonUnverified && !s.Empty
 				if seemsIntact || s.Record.Shared() {
 					t.Fatalf("%+v\n%s", s, damaged.logs.String())
 				}

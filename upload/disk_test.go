@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestUploadsGoFirstOnANearlyFullDisk(t *testing.T) {
@@ -51,7 +51,7 @@ func TestUploadsFitIntoMemory(t *testing.T) {
 			w.after(30 * time.Second)          // the first four have ended
 
 			sample, _ := w.b.Flow()
-			if got := w.b.uploader.active(); got != want || (sample.Limit == flow.Memory) != (want < 4) {
+			if got := w.b.uploader.active(); got != want || (sample.Limit == status.LimitMemory) != (want < 4) {
 				t.Errorf("with memory for %d halves, %d uploads run, limited by %q", halves, got, sample.Limit)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Amount is a number of segments and their bytes.
@@ -198,12 +199,12 @@ func (r *request) countRemote(segs []volume.Segment) {
 func (r *request) add(t *target, s volume.Segment, untiered layout.Reason) {
 	switch bytes := localSize(s); {
 	case s.State == volume.Quarantined:
-		r.countStayed(volume.ReasonQuarantine, bytes)
+		r.countStayed(status.ReasonQuarantine, bytes)
 	case s.State == volume.Remote || s.State == volume.Rehydrating || s.Empty:
 	case untiered != "":
 		r.countStayed(untiered, bytes)
 	case s.Active:
-		r.countStayed(volume.ReasonActive, bytes)
+		r.countStayed(status.ReasonActive, bytes)
 	default:
 		t.rest = append(t.rest, pendingSegment{s.Start, s.File, bytes, s.CountsAsUploaded()})
 		if s.CountsAsUploaded() {
@@ -323,7 +324,7 @@ func (r *request) uploading(t *target, segs []volume.Segment) bool {
 		switch {
 		case !final:
 			return true
-		case why != volume.ReasonTooLarge && !awaitsCheckpoint(why):
+		case why != status.ReasonTooLarge && !awaitsCheckpoint(why):
 			return false // later segments wait for this segment
 		}
 	}
@@ -337,7 +338,7 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 	case volume.Remote, volume.Rehydrating:
 		return "", false
 	case volume.Quarantined:
-		return volume.ReasonQuarantine, false
+		return status.ReasonQuarantine, false
 	}
 	if untiered := r.b.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
 		return untiered, false
@@ -349,7 +350,7 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 		return why, !final
 	}
 	why, err := r.b.evict(ctx, t.p, s, pass, evictOnRequest)
-	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == volume.ReasonChanged {
+	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == status.ReasonChanged {
 		r.repair(ctx, suspect, false)
 		return "", !r.counted[s.File] // a suspect that is not damaged can be evicted after all
 	}
@@ -358,12 +359,12 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 		return "", true
 	case err != nil && r.retriesEviction(t, err):
 		return "", true
-	case why == volume.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
+	case why == status.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
 		return "", true
 	case err != nil:
 		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
 		r.noteCause(t.p, err)
-		return ReasonEvictionFailed, false
+		return status.ReasonEvictionFailed, false
 	}
 	// A segment that was refused because it changed, or because its object is lost, is uploaded
 	// again. If that has already happened, the segment has a different marker.
@@ -376,7 +377,7 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 func (r *request) countRest(t *target, segs []volume.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
-	if t.stuck == volume.ReasonUnreachable {
+	if t.stuck == status.ReasonUnreachable {
 		r.noteCause(t.p, r.b.volume.StoreCheck.Err())
 	}
 	reasons := r.b.reasons(t.p)
@@ -386,7 +387,7 @@ func (r *request) countRest(t *target, segs []volume.Segment) {
 		}
 		own := reasons[w.baseOffset]
 		if own == "" {
-			own = ReasonBehind
+			own = status.ReasonBehind
 		}
 		r.countStayed(own, w.bytes)
 	}

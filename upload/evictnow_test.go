@@ -16,7 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Without "all", EvictNow evicts only what retention makes due, and reports its progress.
@@ -82,8 +82,8 @@ func TestEvictNowAll(t *testing.T) {
 		w.want("b-0", "rrrl")
 		w.want("c-0", "ruul")
 		want := map[layout.Reason]int64{
-			layout.RecoveryPoint: 1, layout.InternalTopic: 2, ReasonOff: 2,
-			volume.ReasonLinked: 1, ReasonBehind: 1, volume.ReasonActive: 3,
+			layout.RecoveryPoint: 1, layout.InternalTopic: 2, status.ReasonOff: 2,
+			status.ReasonLinked: 1, status.ReasonBehind: 1, status.ReasonActive: 3,
 		}
 		if got := stayed(r); !maps.Equal(got, want) {
 			t.Errorf("stayed %v, want %v", got, want)
@@ -148,7 +148,7 @@ func TestEvictNowStoreFails(t *testing.T) {
 		w.after(time.Second)
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{ReasonFailing: 1, volume.ReasonNotYet: 1, volume.ReasonActive: 1}) {
+		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{status.ReasonFailing: 1, status.ReasonNotYet: 1, status.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
 		}
 	})
@@ -171,7 +171,7 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 		w.after(time.Second)
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{volume.ReasonActive: 1}) {
+		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{status.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
 		}
 	})
@@ -190,7 +190,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Stayed[volume.ReasonSidecar].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
+		if d := time.Since(began); r.Stayed[status.ReasonSidecar].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
 			t.Errorf("after %v: %+v", d, r)
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -171,7 +172,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *volume.Par
 	switch {
 	case err == nil:
 		state.failures = 0
-		e.logReachability(reason != volume.ReasonUnreachable)
+		e.logReachability(reason != status.ReasonUnreachable)
 		return reason == "" || allowsLaterEvictions(reason)
 	case ctx.Err() != nil:
 		return false
@@ -190,7 +191,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *volume.Par
 // reason.
 func allowsLaterEvictions(reason layout.Reason) bool {
 	switch reason {
-	case volume.ReasonArchived, volume.ReasonStartFile, volume.ReasonDamaged, volume.ReasonDisputed, volume.ReasonBrokerMustStop:
+	case status.ReasonArchived, status.ReasonStartFile, status.ReasonDamaged, status.ReasonDisputed, status.ReasonBrokerMustStop:
 		return true
 	}
 	return false
@@ -233,7 +234,7 @@ func (p *pass) readBounds() bool {
 // table.
 func (p *pass) reasonLocal(part *volume.Partition, s volume.Segment) layout.Reason {
 	if !p.readBounds() {
-		return volume.ReasonBounds
+		return status.ReasonBounds
 	}
 	return part.Evictable(s.Start, p.bounds)
 }
@@ -242,7 +243,7 @@ func (p *pass) reasonLocal(part *volume.Partition, s volume.Segment) layout.Reas
 // none.
 func (p *pass) blockedByCheckpoint(part *volume.Partition, s volume.Segment) layout.Reason {
 	if !p.readBounds() {
-		return volume.ReasonBounds
+		return status.ReasonBounds
 	}
 	return part.BlockedBy(p.bounds, s.Next)
 }
@@ -281,14 +282,14 @@ func (b *Background) evict(ctx context.Context, p *volume.Partition, s volume.Se
 	if state := s.File.State(); state != volume.Evicting && state != volume.Rehydrating {
 		switch reason := cmp.Or(pass.reasonLocal(p, s), b.riskReason(p)); reason {
 		case "":
-		case volume.ReasonRemote:
+		case status.ReasonRemote:
 			return "", nil // another goroutine has evicted it
 		default:
 			return reason, nil
 		}
 	}
 	if policy == keepRehydrated && time.Now().Before(keptUntil(s)) {
-		return ReasonRetention, nil
+		return status.ReasonRetention, nil
 	}
 
 	evict := b.volume.Transfers.Evict
@@ -309,9 +310,9 @@ func (b *Background) evict(ctx context.Context, p *volume.Partition, s volume.Se
 		return "", err
 	case !errors.As(err, &refused):
 		return "", err
-	case refused.Reason == volume.ReasonRemote, s.File.State() == volume.Remote:
+	case refused.Reason == status.ReasonRemote, s.File.State() == volume.Remote:
 		return "", nil
-	case refused.Reason == volume.ReasonLost:
+	case refused.Reason == status.ReasonLost:
 		b.losses.add(p, s.File)
 	}
 	return refused.Reason, nil

@@ -8,10 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonRetention is the reason in [Result].NotDue for a segment that local retention still keeps.
-const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
@@ -30,7 +28,7 @@ func (r *request) due(p *volume.Partition, segs []volume.Segment, partitions int
 			rest = rest[1:]
 		case !local(s) || s.Empty:
 		case s.Active:
-			count(r.result.NotDue, cmp.Or(untiered, volume.ReasonActive), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, status.ReasonActive), localSize(s))
 		default:
 			count(r.result.NotDue, cmp.Or(untiered, keeps), localSize(s))
 		}
@@ -69,17 +67,17 @@ func (r *request) predict(t *target, pass *pass) {
 			continue
 		}
 		if quarantined >= 0 && segs[quarantined].Start < s.Start {
-			floor = volume.ReasonFloor
+			floor = status.ReasonFloor
 		}
 		var why layout.Reason
 		if s.State == volume.Local {
 			why = r.b.uploader.reasonLocal(t.p, s)
 			switch {
-			case !slices.Contains([]layout.Reason{volume.ReasonNotYet, ReasonStaggered, ReasonElsewhere}, why):
-				floor = volume.ReasonFloor
-				failing = failing || why == ReasonFailing
+			case !slices.Contains([]layout.Reason{status.ReasonNotYet, status.ReasonStaggered, status.ReasonElsewhere}, why):
+				floor = status.ReasonFloor
+				failing = failing || why == status.ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
-				r.countUploaded(w.bytes, why == ReasonElsewhere)
+				r.countUploaded(w.bytes, why == status.ReasonElsewhere)
 				why = ""
 			}
 		}
@@ -91,7 +89,7 @@ func (r *request) predict(t *target, pass *pass) {
 		}
 		r.countStayed(why, w.bytes)
 		if !allowsLaterEvictions(why) {
-			behind = ReasonBehind
+			behind = status.ReasonBehind
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A failing upload is retried under the same key with exponential backoff, logs once a minute, and
@@ -97,7 +97,7 @@ func TestFailureBlocksOnePartition(t *testing.T) {
 		w.want("a-0", "llll")
 		w.want("b-0", "uuuuuul")
 		w.after(2 * time.Minute)
-		if s := w.b.Status(); !s.UploadStalled || w.notEvictable(ReasonFailing) != 1 {
+		if s := w.b.Status(); !s.UploadStalled || w.notEvictable(status.ReasonFailing) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		w.store.SetHook(nil)
@@ -213,7 +213,7 @@ func TestEmptySegment(t *testing.T) {
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rlrl")
-		if len(r.Stayed) != 1 || r.Stayed[volume.ReasonActive].Segments != 1 {
+		if len(r.Stayed) != 1 || r.Stayed[status.ReasonActive].Segments != 1 {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -272,7 +272,7 @@ func TestSidecarBeingWritten(t *testing.T) {
 		w.run()
 		w.after(30 * time.Second)
 		w.want("a-0", "ll")
-		if s := w.b.Status(); s.UploadStalled || w.notEvictable(volume.ReasonSidecar) != 1 {
+		if s := w.b.Status(); s.UploadStalled || w.notEvictable(status.ReasonSidecar) != 1 {
 			t.Errorf("status %+v", s)
 		}
 		f.sync()
@@ -410,7 +410,7 @@ func TestBacklogAfterAnOutageIsNoFailure(t *testing.T) {
 
 			for range 60 {
 				s := w.b.Status()
-				if got := w.notEvictable(ReasonFailing); got != want || s.UploadStalled != (want > 0) || s.UploadsQueued < 7 {
+				if got := w.notEvictable(status.ReasonFailing); got != want || s.UploadStalled != (want > 0) || s.UploadsQueued < 7 {
 					t.Errorf("the store rejects %s: %d of %d segments fail: %q", rejected, got, s.UploadsQueued, s.UploadStalledWhy)
 					return
 				}

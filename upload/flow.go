@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
 )
 
@@ -32,9 +33,9 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	s.Limit = u.currentLimit(time.Now())
 	s.WaitsForDisk = b.volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) && u.active() > 0
 	if s.WaitsForDisk {
-		s.Limit = cmp.Or(s.Limit, flow.DiskOrCPU)
+		s.Limit = cmp.Or(s.Limit, status.LimitDiskOrCPU)
 	}
-	if s.Limit == flow.None && u.isIdle() {
+	if s.Limit == status.NoLimit && u.isIdle() {
 		return s, atBandwidth
 	}
 	s.Read = b.volume.Transfers.VerifiedBytes()
@@ -79,7 +80,7 @@ func (b *Background) unuploadedBytes() (sealed, active int64) {
 
 // currentLimit returns what keeps the uploads of waiting segments from beginning. Backoffs, refusals
 // and the stagger delay are no such limits.
-func (u *uploader) currentLimit(now time.Time) flow.Limit {
+func (u *uploader) currentLimit(now time.Time) status.Limit {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	var waiting, windowFull, lacksMemory bool
@@ -96,23 +97,23 @@ func (u *uploader) currentLimit(now time.Time) flow.Limit {
 	_, withoutSlot := u.link.counts()
 	switch {
 	case u.running == 0, u.outage.failures > 0:
-		return flow.None
-	case withoutSlot > 0 && bottleneck != flow.None:
+		return status.NoLimit
+	case withoutSlot > 0 && bottleneck != status.NoLimit:
 		return bottleneck
 	case !waiting:
-		return flow.None
+		return status.NoLimit
 	case u.linkFull():
 		return bottleneck
 	case u.running >= opt.Concurrency:
-		return flow.Concurrency
+		return status.LimitConcurrency
 	case u.running >= opt.maxRunning():
-		return flow.Bandwidth
+		return status.LimitBandwidth
 	case lacksMemory:
-		return flow.Memory
+		return status.LimitMemory
 	case windowFull:
-		return flow.PartitionWindow
+		return status.LimitPartitionWindow
 	}
-	return flow.DiskOrCPU
+	return status.LimitDiskOrCPU
 }
 
 // awaitsCapacity reports whether the queue has a segment that waits only for other uploads.

@@ -7,19 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func TestFlowNamesTheLimit(t *testing.T) {
 	for name, c := range map[string]struct {
 		partitions, segments int
 		bandwidth            int64
-		want                 flow.Limit
+		want                 status.Limit
 	}{
-		"one segment":     {1, 1, 0, flow.None},
-		"one partition":   {1, 2 * windowSize, 0, flow.PartitionWindow},
-		"many partitions": {6, 4, 0, flow.Concurrency},
-		"low bandwidth":   {6, 4, 1 << 20, flow.Bandwidth},
+		"one segment":     {1, 1, 0, status.NoLimit},
+		"one partition":   {1, 2 * windowSize, 0, status.LimitPartitionWindow},
+		"many partitions": {6, 4, 0, status.LimitConcurrency},
+		"low bandwidth":   {6, 4, 1 << 20, status.LimitBandwidth},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {

@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload/redundancy"
 )
 
 // replicaLog describes one replica of a log that has one record per batch.
@@ -70,15 +69,15 @@ func TestSharingRatio(t *testing.T) {
 	for name, c := range map[string]struct {
 		logs  []replicaLog
 		ratio float64
-		cause redundancy.Cause
+		cause status.Cause
 	}{
 		"alone":                {[]replicaLog{same}, 1, ""},
 		"aligned":              {[]replicaLog{same, same, same}, 1, ""},
 		"one lags":             {[]replicaLog{same, same, {first: 10, segments: 7}}, 1, ""},
-		"one differs":          {[]replicaLog{same, same, shifted}, 2, redundancy.Replica},
-		"one was copied later": {[]replicaLog{same, same, {first: 5, segments: 20, late: true}}, 2, redundancy.Replica},
-		"all differ":           {[]replicaLog{same, {first: 7, segments: 20}, {first: 4, segments: 20}}, 3, redundancy.Jitter},
-		"two replicas differ":  {[]replicaLog{same, shifted}, 2, redundancy.Unknown},
+		"one differs":          {[]replicaLog{same, same, shifted}, 2, status.CauseReplica},
+		"one was copied later": {[]replicaLog{same, same, {first: 5, segments: 20, late: true}}, 2, status.CauseReplica},
+		"all differ":           {[]replicaLog{same, {first: 7, segments: 20}, {first: 4, segments: 20}}, 3, status.CauseJitter},
+		"two replicas differ":  {[]replicaLog{same, shifted}, 2, status.CauseUnknown},
 		"a recreated topic":    {[]replicaLog{same, {first: 5, segments: 20, shift: time.Minute, late: true}}, 1, ""},
 		"too few segments":     {[]replicaLog{{first: 10, segments: 2}, {first: 9, segments: 2}}, 2, ""},
 	} {
@@ -86,7 +85,7 @@ func TestSharingRatio(t *testing.T) {
 			bubble(t, func(w *world) {
 				all := replicasOf(w, c.logs, "a-0")
 				want := status.Diverged{Partition: "a-0", Cause: string(c.cause)}
-				if c.cause == redundancy.Replica {
+				if c.cause == status.CauseReplica {
 					want.Volume = all[2].v.Owner.Identity().Name
 				}
 				for i, p := range all {

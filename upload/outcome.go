@@ -10,18 +10,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
-)
-
-// These are the reasons for which a segment stays local, in addition to the reasons of tier and
-// layout.
-const (
-	ReasonFailing        layout.Reason = "upload fails"
-	ReasonEvictionFailed layout.Reason = "eviction fails"
-	ReasonOff            layout.Reason = "tiered storage is off"
-	ReasonBehind         layout.Reason = "behind one that stays"
-	ReasonElsewhere      layout.Reason = "another volume is uploading it"
-	ReasonStaggered      layout.Reason = "left to another volume for some minutes"
 )
 
 // finish handles the result of an upload and refreshes its partition.
@@ -62,12 +52,12 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		r.q.deferToClaim(r.a, r.claimed, time.Now())
-	case errors.As(r.err, &refused) && refused.Reason == volume.ReasonTooLarge:
-		u.rejected(r, volume.ReasonTooLarge)
+	case errors.As(r.err, &refused) && refused.Reason == status.ReasonTooLarge:
+		u.rejected(r, status.ReasonTooLarge)
 	case errors.As(r.err, &refused):
 		u.refused(r, refused.Reason)
 	case !r.store && (errors.Is(r.err, unix.ESTALE) || errors.Is(r.err, unix.ENOENT)):
-		u.refused(r, volume.ReasonGone)
+		u.refused(r, status.ReasonGone)
 	default:
 		u.failed(r)
 	}
@@ -134,7 +124,7 @@ func (u *uploader) refused(r result, why layout.Reason) {
 // awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
 // repair it.
 func awaitsCheckpoint(why layout.Reason) bool {
-	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == volume.ReasonBounds
+	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == status.ReasonBounds
 }
 
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
@@ -221,20 +211,20 @@ func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Rea
 	}
 	q := u.queues[p]
 	if q == nil {
-		return volume.ReasonNotYet
+		return status.ReasonNotYet
 	}
 	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
 		return r.reason
 	}
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start:
-		return volume.ReasonNotYet
+		return status.ReasonNotYet
 	case u.isFailing(q):
-		return ReasonFailing
+		return status.ReasonFailing
 	case q.refused != "" && !q.isRunning(s):
 		return q.refused
 	}
-	return volume.ReasonNotYet
+	return status.ReasonNotYet
 }
 
 // shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
@@ -261,9 +251,9 @@ func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, sinc
 	case q.waiting == 0 || q.next.Start != s.Start:
 		return "", false
 	case q.lastFailure.After(since) && u.b.mayBeBadLuck(q.lastErr, q.lastFailure.Sub(later(q.failingSince, since))):
-		return ReasonFailing, false
+		return status.ReasonFailing, false
 	case q.lastFailure.After(since):
-		return ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
+		return status.ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
 	case q.refused != "":
 		from := q.refusedSince
 		if from.Before(since) {

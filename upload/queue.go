@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // partitionQueue is the upload queue of one partition. It tracks the oldest segment to upload and
@@ -232,7 +233,7 @@ const claimBackoff = 15 * time.Second
 // the expiry of that volume's claim.
 func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 	waits := q.rejected[a.s.Start].waits
-	q.reject(a.s, a.changes, ReasonElsewhere, true)
+	q.reject(a.s, a.changes, status.ReasonElsewhere, true)
 	r := q.rejected[a.s.Start]
 	r.waits = waits + 1
 	r.verified = a.verified
@@ -299,5 +300,5 @@ func verifyFailure(err error) layout.Reason {
 			return layout.Reason(known.Error())
 		}
 	}
-	return volume.ReasonUnverified
+	return status.ReasonUnverified
 }

@@ -16,11 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonUnreadable is the reason why a segment stays remote after a permanent error from its object
-// or from the local disk.
-const ReasonUnreadable layout.Reason = "cannot be brought back, see the log"
 
 // ErrNoTopic means that no topic matches the selection.
 var ErrNoTopic = errors.New("no topic matches")
@@ -127,7 +124,7 @@ func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 		if err := p.EndTiering(); err != nil {
 			return nil, fmt.Errorf("end tiering of %s: %w", p.Path(), err)
 		}
-		if p.Reason() == volume.ReasonTieringOff { // excludes partitions that were never tiered
+		if p.Reason() == status.ReasonTieringOff { // excludes partitions that were never tiered
 			r.result.Partitions++
 		}
 	}
@@ -141,18 +138,18 @@ func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 func (r *rehydration) countUnavailable(parts []*volume.Partition) {
 	for _, m := range r.b.volume.Damage.Missing() {
 		if slices.Contains(parts, m.Partition) {
-			count(r.result.Stayed, volume.ReasonDamaged, m.Record.Size)
+			count(r.result.Stayed, status.ReasonDamaged, m.Record.Size)
 		}
 	}
 
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State == volume.Quarantined {
-				r.stayed(storedSegment{s, p}, volume.ReasonQuarantine)
+				r.stayed(storedSegment{s, p}, status.ReasonQuarantine)
 			}
 		}
 		for range p.Holes() {
-			count(r.result.Stayed, volume.ReasonDamaged, 0)
+			count(r.result.Stayed, status.ReasonDamaged, 0)
 		}
 	}
 }

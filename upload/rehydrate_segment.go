@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // rehydration is the state of one Rehydrate call.
@@ -88,7 +89,7 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 	}
 	err := r.b.volume.Transfers.ReleaseUpload(ctx, s.File)
 	if r.b.volume.Damage.Has(s.File) {
-		r.stayed(s, volume.ReasonDamaged)
+		r.stayed(s, status.ReasonDamaged)
 		return nil
 	}
 	if err != nil && !s.gone() {
@@ -118,7 +119,7 @@ func (r *rehydration) count(a *Amount, s storedSegment) {
 }
 
 func (r *rehydration) stayed(s storedSegment, why layout.Reason) {
-	if why == "" || why == volume.ReasonGone {
+	if why == "" || why == status.ReasonGone {
 		return
 	}
 	r.mu.Lock()
@@ -159,16 +160,16 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		case errors.As(err, &refused):
 			return refused.Reason, nil
 		case s.gone():
-			return volume.ReasonGone, nil
+			return status.ReasonGone, nil
 		case errors.Is(err, objstore.ErrNotFound):
-			return volume.ReasonLost, nil
+			return status.ReasonLost, nil
 		case errors.Is(err, objstore.ErrArchived):
-			return volume.ReasonArchived, nil
+			return status.ReasonArchived, nil
 		case linux.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
 			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)
-			return ReasonUnreadable, nil
+			return status.ReasonUnreadable, nil
 		case time.Since(since) >= rehydrateTimeout:
 			return "", fmt.Errorf("%s: the store has been failing for %v: %w", s, rehydrateTimeout, err)
 		}

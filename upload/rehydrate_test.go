@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // evicted sets up a volume whose sealed segments are all remote, with the background loops running.
@@ -155,7 +155,7 @@ func TestRehydrateOff(t *testing.T) {
 		w.do(os.Mkdir(filepath.Join(w.path, "a-1"), 0o755))
 		f := w.create("a-1", "00000000000000000000.log", nil)
 		defer f.close()
-		if why := w.partition("a-1").Reason(); why != volume.ReasonTieringOff {
+		if why := w.partition("a-1").Reason(); why != status.ReasonTieringOff {
 			t.Errorf("a new partition: %q", why)
 		}
 		w.halt()
@@ -165,7 +165,7 @@ func TestRehydrateOff(t *testing.T) {
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "llll")
-		if why := w.partition("a-1").Reason(); why != volume.ReasonTieringOff {
+		if why := w.partition("a-1").Reason(); why != status.ReasonTieringOff {
 			t.Errorf("after a restart: %q", why)
 		}
 	})
@@ -249,7 +249,7 @@ func TestRehydrateFailures(t *testing.T) {
 		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
-		if want := map[layout.Reason]Amount{volume.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
+		if want := map[layout.Reason]Amount{status.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
 		if _, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {

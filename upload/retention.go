@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Retention configures which segments stay local.
@@ -25,7 +26,7 @@ type Retention struct {
 	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
 	// disables this.
 	DiskHigh, DiskLow int
-	// Risk returns a reason such as [ReasonAtRisk] or [ReasonInDoubt] for a topic
+	// Risk returns a reason such as [status.ReasonAtRisk] or [status.ReasonInDoubt] for a topic
 	// whose copy in the store cannot be relied on, and "" otherwise. It restricts every eviction, also
 	// by [Background.EvictNow]. It is called often and from several goroutines.
 	Risk func(topic string) layout.Reason
@@ -45,10 +46,6 @@ type Rule struct {
 	PerPartition bool
 }
 
-// ReasonTopicUnknown is the reason why local retention keeps the segments of a topic whose settings
-// Kafka has not reported yet.
-const ReasonTopicUnknown layout.Reason = "topic settings not known yet"
-
 // rule returns the local retention of a partition, and the reason for the segments that it keeps.
 func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) {
 	r := &b.opt.Retention
@@ -61,11 +58,11 @@ func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) 
 	onlyUnderPressure := Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}
 	switch {
 	case !known:
-		return onlyUnderPressure, ReasonTopicUnknown
+		return onlyUnderPressure, status.ReasonTopicUnknown
 	case rule.Tiered && b.volume.Table.Overflows(p):
 		return onlyUnderPressure, layout.Compaction
 	}
-	return rule, ReasonRetention
+	return rule, status.ReasonRetention
 }
 
 // unevictedReason returns why no segment of a partition is evicted, or "". It differs from

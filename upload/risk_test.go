@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A known loss stops every eviction of its topic. A suspected loss does so only while the disk
@@ -24,7 +25,7 @@ func TestRiskRestrictsEviction(t *testing.T) {
 			if ended.Load() {
 				return ""
 			}
-			return map[string]layout.Reason{"a": ReasonAtRisk, "b": ReasonInDoubt}[topic]
+			return map[string]layout.Reason{"a": status.ReasonAtRisk, "b": status.ReasonInDoubt}[topic]
 		}
 		w.opt.Disk = func() (Disk, error) {
 			if full.Load() {
@@ -39,11 +40,11 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		result, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		for _, got := range []map[layout.Reason]Amount{plan.Stayed, result.Stayed} {
-			if got[ReasonAtRisk].Segments != 2 || got[ReasonInDoubt].Segments != 2 {
+			if got[status.ReasonAtRisk].Segments != 2 || got[status.ReasonInDoubt].Segments != 2 {
 				t.Errorf("got the reasons %v", got)
 			}
 		}
-		if w.notEvictable(ReasonAtRisk) != 2 || w.notEvictable(ReasonInDoubt) != 2 {
+		if w.notEvictable(status.ReasonAtRisk) != 2 || w.notEvictable(status.ReasonInDoubt) != 2 {
 			t.Errorf("the status has the reasons %v", w.b.Status().NotEvictableBytes)
 		}
 		w.want("a-0", "uul")
@@ -69,7 +70,7 @@ func TestDoubtWithoutDiskThreshold(t *testing.T) {
 		w.checkpoint(map[string]uint64{"a-0": 1000, "kept-0": 1000})
 		var used atomic.Int64
 		used.Store(85)
-		w.opt.Retention = Retention{DiskHigh: 100, DiskLow: 80, Risk: func(string) layout.Reason { return ReasonInDoubt }}
+		w.opt.Retention = Retention{DiskHigh: 100, DiskLow: 80, Risk: func(string) layout.Reason { return status.ReasonInDoubt }}
 		w.opt.Retention.For = func(topic string) Rule {
 			if topic == "kept" {
 				return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // peers returns volumes of one sharing group, with the same segments, on one store.
@@ -108,7 +109,7 @@ func TestUploaderDies(t *testing.T) {
 		all[1].want("a-0", "ll")
 		all[1].want("b-0", "ul")
 		segments := all[1].b.Segments(all[1].partition("a-0"))
-		if why := segments[0].Why; why != ReasonElsewhere {
+		if why := segments[0].Why; why != status.ReasonElsewhere {
 			t.Errorf("it waits: %s", why)
 		}
 		if s := all[1].b.Status(); s.UploadStalled || s.UploadsRunning > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // announceFirst is the interval between the first two announcements to the other volumes of the
@@ -86,7 +87,7 @@ func (b *Background) tieredPaths() (paths []string) {
 
 // stagger moves a segment to the end of the queue until this volume's stagger delay has ended.
 func (q *partitionQueue) stagger(a *attempt, until time.Time) {
-	q.reject(a.s, a.changes, ReasonStaggered, true)
+	q.reject(a.s, a.changes, status.ReasonStaggered, true)
 	r := q.rejected[a.s.Start]
 	r.until = until
 	q.rejected[a.s.Start] = r
@@ -106,8 +107,8 @@ func (u *uploader) skipStagger(p *volume.Partition) {
 // skipStaggerLocked is skipStagger for a caller that holds u.mu.
 func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
-	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonStaggered })
-	if q.refused == ReasonStaggered {
+	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == status.ReasonStaggered })
+	if q.refused == status.ReasonStaggered {
 		q.refused = ""
 		q.refusedSince = time.Time{}
 		q.notBefore = time.Time{}

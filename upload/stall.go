@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -72,7 +73,7 @@ func (r *request) abandonStalled(t *target) bool {
 	}
 	wait := r.b.uploader.waitOf(t.p)
 	if !t.failingSince.IsZero() {
-		wait = uploadWait{why: volume.ReasonUnreachable, progressed: t.failingSince, timeout: stallTimeout}
+		wait = uploadWait{why: status.ReasonUnreachable, progressed: t.failingSince, timeout: stallTimeout}
 	}
 	t.progressed = later(t.progressed, wait.progressed)
 	idle := time.Since(t.progressed)
@@ -80,7 +81,7 @@ func (r *request) abandonStalled(t *target) bool {
 	var err error
 	switch {
 	case lost:
-		wait.why = volume.ReasonLost
+		wait.why = status.ReasonLost
 		err = fmt.Errorf("%s: the store acknowledges the upload and then does not have the object; "+
 			"check its lifecycle rules, and other programs that delete objects", segment)
 	case idle >= wait.timeout:
@@ -120,15 +121,15 @@ type uploadWait struct {
 func (u *uploader) waitOf(p *volume.Partition) uploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	w := uploadWait{why: volume.ReasonNotYet, timeout: stallTimeout}
+	w := uploadWait{why: status.ReasonNotYet, timeout: stallTimeout}
 	q := u.queues[p]
 	if q == nil || q.waiting == 0 {
 		return w
 	}
 	w.baseOffset = q.next.Start
-	claimed := q.rejected[w.baseOffset].reason == ReasonElsewhere
+	claimed := q.rejected[w.baseOffset].reason == status.ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
-		w.why = ReasonElsewhere
+		w.why = status.ReasonElsewhere
 		w.timeout = share.DefaultClaimTTL + stallTimeout
 	}
 	switch {
@@ -140,7 +141,7 @@ func (u *uploader) waitOf(p *volume.Partition) uploadWait {
 	case !claimed:
 		w.progressed = u.queueProgressed()
 		if u.outage.failures > 0 {
-			w.why = ReasonFailing
+			w.why = status.ReasonFailing
 		}
 	}
 	return w

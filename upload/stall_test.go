@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // evictAll is EvictNow with a limit on the fake clock. It also returns the reasons of the notices.
@@ -71,7 +71,7 @@ func TestEvictNowStoreLosesUploads(t *testing.T) {
 				r, _, err := w.evictAll(nil)
 				w.wantStalled(err, "a-0/00000000000000000000.log", "does not have the object")
 				w.want("b-0", "rrl")
-				if r.Stayed[volume.ReasonLost].Segments != 1 {
+				if r.Stayed[status.ReasonLost].Segments != 1 {
 					t.Errorf("%+v", r)
 				}
 			})
@@ -117,7 +117,7 @@ func TestEvictNowOutageOfManyPartitions(t *testing.T) {
 		w.open()
 		began := time.Now()
 		_, _, err := w.evictAll(nil)
-		w.wantStalled(err, string(ReasonFailing))
+		w.wantStalled(err, status.ReasonFailing)
 		if d := time.Since(began); d > stallTimeout+noticeInterval {
 			t.Errorf("it took %v", d)
 		}
@@ -202,7 +202,7 @@ func TestEvictNowVanishedUnderClaim(t *testing.T) {
 		_, notices, err := all[1].evictAll(nil)
 		w.do(err)
 		all[1].want("a-0", "rl")
-		if !strings.Contains(notices, string(ReasonElsewhere)) || time.Since(began) > share.DefaultClaimTTL {
+		if !strings.Contains(notices, status.ReasonElsewhere) || time.Since(began) > share.DefaultClaimTTL {
 			t.Errorf("after %v, the notices are %q", time.Since(began), notices)
 		}
 	})
@@ -216,7 +216,7 @@ func TestEvictNowTieringTurnedOff(t *testing.T) {
 		w.blockPuts()
 		w.open()
 		time.AfterFunc(5*time.Second, func() { change(Rule{}) })
-		if r, _, err := w.evictAll(nil); err != nil || r.Stayed[ReasonOff].Segments != 2 {
+		if r, _, err := w.evictAll(nil); err != nil || r.Stayed[status.ReasonOff].Segments != 2 {
 			t.Errorf("%+v, %v", r, err)
 		}
 	})

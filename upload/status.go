@@ -263,7 +263,7 @@ func (b *Background) untieredReason(p *volume.Partition) layout.Reason {
 		return why
 	}
 	if !b.opt.Retention.For(p.Name().Topic).Tiered {
-		return ReasonOff
+		return status.ReasonOff
 	}
 	return ""
 }
@@ -281,19 +281,19 @@ func (b *Background) explain(p *volume.Partition, segs []volume.Segment, pass *p
 		}
 		switch {
 		case s.State == volume.Quarantined:
-			out[i].Why = volume.ReasonQuarantine
+			out[i].Why = status.ReasonQuarantine
 		case !local(s), s.Empty:
 			continue
 		case b.volume.Damage.Has(s.File):
-			out[i].Why = volume.ReasonDamaged
+			out[i].Why = status.ReasonDamaged
 		case untiered != "":
 			out[i].Why = untiered
 		case s.Active:
-			out[i].Why = volume.ReasonActive
+			out[i].Why = status.ReasonActive
 		case s.State == volume.Local:
 			out[i].Why = b.uploader.reasonLocal(p, s)
 		case !prefix:
-			out[i].Why = volume.ReasonFloor
+			out[i].Why = status.ReasonFloor
 		default:
 			out[i].Why = cmp.Or(pass.blockedByCheckpoint(p, s), b.riskReason(p), archived(s), b.unreachableReason())
 		}
@@ -305,7 +305,7 @@ func (b *Background) explain(p *volume.Partition, segs []volume.Segment, pass *p
 // archived returns ReasonArchived for a segment whose object is in an archive class, else "".
 func archived(s volume.Segment) layout.Reason {
 	if s.File.Archived() {
-		return volume.ReasonArchived
+		return status.ReasonArchived
 	}
 	return ""
 }
@@ -314,7 +314,7 @@ func archived(s volume.Segment) layout.Reason {
 // An eviction needs the store to confirm that it still has the object.
 func (b *Background) unreachableReason() layout.Reason {
 	if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.StoreCheck.Err() != nil {
-		return volume.ReasonUnreachable
+		return status.ReasonUnreachable
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (b *Background) LocalRetentions(p *volume.Partition, all []Segment) []*Loca
 		if s.Why != "" || s.State != volume.Uploaded {
 			continue
 		}
-		stay := &LocalRetention{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
+		stay := &LocalRetention{Size: limit, TopicUnknown: keeps == status.ReasonTopicUnknown}
 		if int64(rule.Age) != Unlimited {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}

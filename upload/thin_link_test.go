@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // fillLarge is like fill for segments of 2.5 MB, and returns their size.
@@ -59,7 +59,7 @@ func TestThinLink(t *testing.T) {
 				}
 				w.after(needed / segments)
 			}
-			if s, _ := w.b.Flow(); s.Limit != flow.Link {
+			if s, _ := w.b.Flow(); s.Limit != status.LimitLink {
 				t.Errorf("%d partitions: the limit is %q", partitions, s.Limit)
 			}
 			w.after(needed/2 + needed/20)
@@ -106,7 +106,7 @@ func TestSmallAndUrgentUploadsPassTheBacklog(t *testing.T) {
 		w.after(time.Second)
 		w.want("x-0", "ll")
 
-		w.b.uploader.link.setSlots(1, flow.Link)
+		w.b.uploader.link.setSlots(1, status.LimitLink)
 		w.b.Tune(Tuning{Concurrency: 16, DiskHigh: w.opt.Retention.DiskHigh, DiskLow: w.opt.Retention.DiskLow})
 		w.after(time.Second)
 		w.want("x-0", "ul")

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // While the store is unreachable, nothing is evicted and the status reports why. Evictions resume
@@ -27,16 +27,16 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[volume.ReasonUnreachable].Segments != 4 || d > stallTimeout {
+		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[status.ReasonUnreachable].Segments != 4 || d > stallTimeout {
 			t.Errorf("after %v: %+v", d, r)
 		}
-		if s := w.b.Status(); w.notEvictable(volume.ReasonUnreachable) != 4 {
+		if s := w.b.Status(); w.notEvictable(status.ReasonUnreachable) != 4 {
 			t.Errorf("the status says %v", s.NotEvictableBytes)
 		}
 		w.want("a-0", "uul")
 		w.store.SetHook(nil)
 		w.after(2 * time.Minute) // nothing is due, so there are no requests
-		if s := w.b.Status(); w.notEvictable(volume.ReasonUnreachable) != 0 {
+		if s := w.b.Status(); w.notEvictable(status.ReasonUnreachable) != 0 {
 			t.Errorf("the store is back, the status says %v", s.NotEvictableBytes)
 		}
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/stall"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -39,7 +39,7 @@ type uplink struct {
 	mu         sync.Mutex // guards the fields below; taken after the uploader's mu
 	senders    []*sender  // oldest first
 	slots      int
-	bottleneck flow.Limit    // why more slots did not help; None if that is not known
+	bottleneck status.Limit  // why more slots did not help; None if that is not known
 	timeLimit  time.Duration // of a request; 0 if none is known
 	lastCut    cut
 }
@@ -251,7 +251,7 @@ func (l *uplink) starting(at time.Time) bool {
 	})
 }
 
-func (l *uplink) setSlots(slots int, bottleneck flow.Limit) {
+func (l *uplink) setSlots(slots int, bottleneck status.Limit) {
 	l.mu.Lock()
 	l.slots = slots
 	l.bottleneck = bottleneck
@@ -262,7 +262,7 @@ func (l *uplink) setSlots(slots int, bottleneck flow.Limit) {
 }
 
 // state returns the arguments of the last setSlots.
-func (l *uplink) state() (slots int, bottleneck flow.Limit) {
+func (l *uplink) state() (slots int, bottleneck status.Limit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.slots, l.bottleneck
@@ -274,7 +274,7 @@ func (l *uplink) state() (slots int, bottleneck flow.Limit) {
 func (l *uplink) maxUploads() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bottleneck == flow.None || len(l.senders) == 0 {
+	if l.bottleneck == status.NoLimit || len(l.senders) == 0 {
 		return math.MaxInt
 	}
 	return 2*l.slots + 1

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The uplink begins with one slot, and doubles the slots for as long as that raises the total rate.
@@ -37,11 +37,11 @@ const (
 
 // sample is a measurement of the uplink.
 type sample struct {
-	rate       float64    // bytes per second
-	needed     float64    // see neededRate
-	senders    float64    // the average number that had a slot
-	bottleneck flow.Limit // what the senders mostly waited for
-	cutBefore  time.Time  // of the last cut before the measurement
+	rate       float64      // bytes per second
+	needed     float64      // see neededRate
+	senders    float64      // the average number that had a slot
+	bottleneck status.Limit // what the senders mostly waited for
+	cutBefore  time.Time    // of the last cut before the measurement
 }
 
 // minSlots returns the fewest slots that the rate calls for. Each request must still finish in half
@@ -96,7 +96,7 @@ func (l *uplink) run(ctx context.Context) {
 		collapsed := base.rate < probedRate/2 // perhaps a sender hangs
 		switch now := time.Now(); {
 		case base.minSlots() > slots:
-			l.setSlots(base.minSlots(), flow.None)
+			l.setSlots(base.minSlots(), status.NoLimit)
 			moreDue = now
 			interval = minProbeInterval
 
@@ -149,7 +149,7 @@ func (l *uplink) tryMore(ctx context.Context, base sample) bool {
 			return false
 		}
 
-		l.setSlots(max(2*slots, more.minSlots()), flow.None)
+		l.setSlots(max(2*slots, more.minSlots()), status.NoLimit)
 		base = more
 	}
 }
@@ -176,7 +176,7 @@ func (l *uplink) tryFewer(ctx context.Context, base sample) bool {
 
 // reduce lowers the slots, and waits until the senders that have lost theirs have emptied their
 // sockets. Until then, a measurement would miss the part of the link that those use.
-func (l *uplink) reduce(ctx context.Context, slots int, bottleneck flow.Limit, before sample) {
+func (l *uplink) reduce(ctx context.Context, slots int, bottleneck status.Limit, before sample) {
 	l.setSlots(slots, bottleneck)
 
 	seconds := min(socketBytes*before.senders/before.rate, maxDrainTime.Seconds())
@@ -222,12 +222,12 @@ func (l *uplink) measure(ctx context.Context) (_ sample, ok bool) {
 			continue
 		}
 
-		s := sample{rate: float64(sent) / took.Seconds(), senders: float64(sum) / float64(ticks), bottleneck: flow.Link}
+		s := sample{rate: float64(sent) / took.Seconds(), senders: float64(sum) / float64(ticks), bottleneck: status.LimitLink}
 		s.needed = l.neededRate()
 		s.cutBefore = cutBefore
 		reading := l.reading.add(0) - readingBefore
 		if reading.Seconds() > s.senders*took.Seconds()/2 {
-			s.bottleneck = flow.DiskOrCPU
+			s.bottleneck = status.LimitDiskOrCPU
 		}
 		return s, true
 	}

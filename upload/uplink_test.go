@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // blank is a body whose content does not matter. Its reads share a disk if that is not nil.
@@ -72,8 +72,8 @@ func TestUplinkFollowsTheLink(t *testing.T) {
 			total       int64
 			minutes     time.Duration
 			least, most int // a probe may be running
-			want        flow.Limit
-		}{{2 << 20, 1, 1, 2, flow.Link}, {Unlimited, 2, 16, 16, flow.None}, {2 << 20, 5, 1, 2, flow.Link}} {
+			want        status.Limit
+		}{{2 << 20, 1, 1, 2, status.LimitLink}, {Unlimited, 2, 16, 16, status.NoLimit}, {2 << 20, 5, 1, 2, status.LimitLink}} {
 			n.mu.Lock()
 			n.total = step.total
 			n.mu.Unlock()
@@ -96,7 +96,7 @@ func TestSlowDiskIsNotTheLink(t *testing.T) {
 		sending.Go(func() { sendAll(t, l, &network{total: Unlimited}, blank{make(chan struct{}, 1)}, 16, 16<<20) })
 
 		time.Sleep(10 * time.Second)
-		if _, got := l.state(); got != flow.DiskOrCPU {
+		if _, got := l.state(); got != status.LimitDiskOrCPU {
 			t.Errorf("the limit is %q", got)
 		}
 	})
@@ -116,7 +116,7 @@ func TestStalledDiskIsNotTheLink(t *testing.T) {
 		defer func() { <-disk }()
 		for second := range 120 {
 			time.Sleep(time.Second)
-			if _, got := l.state(); got == flow.Link {
+			if _, got := l.state(); got == status.LimitLink {
 				t.Fatalf("after %d s, the limit is the link", second)
 			}
 		}
@@ -153,9 +153,9 @@ func mustJoin(ctx context.Context, t *testing.T, l *uplink) *sender {
 // twoSenders returns two senders that have begun, and of which the older one has the only slot.
 func twoSenders(youngerCtx context.Context, t *testing.T) (older, younger *sender) {
 	l := newUplink(newWakeup())
-	l.setSlots(2, flow.None)
+	l.setSlots(2, status.NoLimit)
 	older, younger = mustJoin(t.Context(), t, l), mustJoin(youngerCtx, t, l)
-	l.setSlots(1, flow.Link)
+	l.setSlots(1, status.LimitLink)
 	return older, younger
 }
 
@@ -241,7 +241,7 @@ func TestProbeWaitsForNewSenders(t *testing.T) {
 
 		for range 200 {
 			time.Sleep(100 * time.Millisecond)
-			if _, limit := l.state(); limit != flow.None {
+			if _, limit := l.state(); limit != status.NoLimit {
 				t.Fatalf("the limit is %q", limit)
 			}
 		}

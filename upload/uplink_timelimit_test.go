@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
 )
 
@@ -204,7 +205,7 @@ func TestUnconfirmedTimeLimitExpires(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newUplink(newWakeup())
-			l.setSlots(2, flow.None)
+			l.setSlots(2, status.NoLimit)
 			var all sync.WaitGroup
 			for _, start := range c.starts {
 				all.Go(func() {

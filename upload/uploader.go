@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -231,7 +232,7 @@ func (u *uploader) inspectNext(q *partitionQueue, s volume.Segment) {
 
 	now := time.Now()
 	if until.After(now) && !use.Modified.After(now) && !q.isRunning(s) {
-		q.refuse(volume.ReasonWriting, now, until)
+		q.refuse(status.ReasonWriting, now, until)
 	}
 }
 

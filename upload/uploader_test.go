@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // putBlocker blocks the PUTs of segments until the test releases them.
@@ -210,7 +211,7 @@ func TestDeadline(t *testing.T) {
 		g := w.blockPuts()
 		w.open()
 		w.after(6 * time.Second)
-		if s := w.b.Status(); w.notEvictable(ReasonFailing) != 0 || g.total() != 1 {
+		if s := w.b.Status(); w.notEvictable(status.ReasonFailing) != 0 || g.total() != 1 {
 			t.Errorf("status %+v", s)
 		}
 		w.after(1500 * time.Millisecond)
@@ -260,7 +261,7 @@ func TestTieredStorageOff(t *testing.T) {
 		w.after(15 * time.Second)
 		w.want("keep-0", "lll")
 		w.want("tier-0", "rrl")
-		if a := w.notEvictable(ReasonOff); a != 3 {
+		if a := w.notEvictable(status.ReasonOff); a != 3 {
 			t.Errorf("%+v", a)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // steps counts tier's operations on the disk.
@@ -181,7 +182,7 @@ func TestWindowBehindFailingUpload(t *testing.T) {
 		w.open()
 		w.after(10 * time.Minute)
 		w.want("a-0", "uuluuuuuuu"+strings.Repeat("l", 31))
-		if n := w.notEvictable(ReasonFailing); n != 1 || tries.Load() > 30 {
+		if n := w.notEvictable(status.ReasonFailing); n != 1 || tries.Load() > 30 {
 			t.Errorf("%d segments are failing after %d tries", n, tries.Load())
 		}
 	})
@@ -205,7 +206,7 @@ func TestFailureClosesWindow(t *testing.T) {
 		w.open()
 		w.after(50 * time.Second)
 		w.want("a-0", "lll")
-		if n := w.notEvictable(ReasonFailing); n != 0 {
+		if n := w.notEvictable(status.ReasonFailing); n != 0 {
 			t.Errorf("%d segments are failing", n)
 		}
 		w.after(11 * time.Second)

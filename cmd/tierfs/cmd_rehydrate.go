@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func rehydrateCommand(p *program) *cobra.Command {
@@ -96,7 +96,7 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	var failed int64
 	for _, s := range result.Stayed {
 		failed += s.Segments
-		if s.Reason == string(volume.ReasonDamaged) {
+		if s.Reason == status.ReasonDamaged {
 			err = errors.Join(err, errors.New("the objects of damaged segments are kept; repair the segments as `tierfs status` says, and run this command again"))
 		}
 	}

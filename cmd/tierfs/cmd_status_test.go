@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -28,7 +27,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
-		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(volume.ReasonActive): 1 << 30}})
+		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{status.ReasonActive: 1 << 30}})
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}

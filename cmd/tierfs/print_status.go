@@ -12,7 +12,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -60,7 +59,7 @@ func (t statusTable) data(s *status.Status) {
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
-			when(reason == string(volume.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
+			when(reason == status.ReasonActive, " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
 	if s.Unverified > 0 {
 		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Unverified, "segment"))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
@@ -134,7 +133,7 @@ func (r *statusReporter) backupExclusions(b *status.Backup) []status.Exclusion {
 	ended := map[string]bool{}
 	for _, p := range r.volume.Table.Partitions() {
 		topic, reason := p.Name().Topic, p.Reason()
-		if reason == "" || reason == volume.ReasonTieringOff {
+		if reason == "" || reason == status.ReasonTieringOff {
 			ended[topic] = ended[topic] || reason != ""
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -116,9 +117,9 @@ func stateName(s volume.Segment) string {
 func keptBy(s *upload.LocalRetention) string {
 	switch {
 	case s.Recalled:
-		return health.ReasonRehydrated
+		return status.ReasonRehydrated
 	case s.TopicUnknown:
-		return string(upload.ReasonTopicUnknown)
+		return status.ReasonTopicUnknown
 	case s.Size == upload.Unlimited && s.Until.IsZero():
 		return "retention: until the disk is full"
 	case s.Size == upload.Unlimited:

@@ -5,10 +5,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/keystore"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // riskTracker has the current risks to the data in the store. It is safe for concurrent use.
@@ -45,11 +43,11 @@ func (t *riskTracker) List() []status.Risk {
 func (t *riskTracker) reason(topic string) layout.Reason {
 	switch loss, suspect := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
 	case loss && t.keys.Status().Problem != nil: // the more specific reason, which scripts know
-		return volume.ReasonKey
+		return status.ReasonKey
 	case loss:
-		return upload.ReasonAtRisk
+		return status.ReasonAtRisk
 	case suspect:
-		return upload.ReasonInDoubt
+		return status.ReasonInDoubt
 	}
 	return ""
 }

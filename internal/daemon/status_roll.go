@@ -14,7 +14,7 @@ import (
 // rollAdvice returns what a shorter segment.ms would save on which topics, or "" unless the active
 // segments are a considerable part of the local data.
 func (r *statusReporter) rollAdvice(s *status.Status) string {
-	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(volume.ReasonActive)] <= s.Bytes["local"]/4 {
+	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[status.ReasonActive] <= s.Bytes["local"]/4 {
 		return ""
 	}
 	c := r.settings.current()

@@ -16,7 +16,7 @@ import (
 // throughput has the rates of the uploads and of the backup for the status.
 type throughput struct {
 	uploads, backup atomic.Pointer[status.Throughput]
-	trend           atomic.Pointer[flow.Trend]    // of the uploads; nil before the first sample
+	trend           atomic.Pointer[status.Trend]  // of the uploads; nil before the first sample
 	backupSent      atomic.Int64                  // bytes
 	limits          atomic.Pointer[config.Upload] // the settings under which the rates were measured
 }
@@ -30,11 +30,11 @@ func (t *throughput) under(c *config.Config) (uploads, backup *status.Throughput
 	return t.uploads.Load(), t.backup.Load()
 }
 
-func (t *throughput) uploadTrend() flow.Trend {
+func (t *throughput) uploadTrend() status.Trend {
 	if trend := t.trend.Load(); trend != nil {
 		return *trend
 	}
-	return flow.Brief
+	return status.TrendBrief
 }
 
 func (t *throughput) measuredUnder(c *config.Config) bool {
@@ -75,7 +75,7 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 
 		common := d.conn.UploadLimit()
 		if atBandwidth {
-			common = flow.Bandwidth
+			common = status.LimitBandwidth
 		}
 		d.throughput.trend.Store(new(backlog.Add(s.Waiting, time.Now())))
 		d.throughput.uploads.Store(addSample(&uploads, s, common))
@@ -92,13 +92,13 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 
 // addSample returns a window's rates with a further sample, or nil. A limit that is common to all
 // requests replaces the flow's own, because more requests would not help.
-func addSample(w *flow.Window, s flow.Sample, common flow.Limit) *status.Throughput {
-	if s.Limit != flow.None {
+func addSample(w *flow.Window, s flow.Sample, common status.Limit) *status.Throughput {
+	if s.Limit != status.NoLimit {
 		s.Limit = cmp.Or(common, s.Limit)
 	}
 	// A faster disk would not help either. The link is no such limit, because slow reads also make
 	// requests slow.
-	if common == flow.Bandwidth || common == flow.Throttling {
+	if common == status.LimitBandwidth || common == status.LimitThrottling {
 		s.WaitsForDisk = false
 	}
 

@@ -28,17 +28,17 @@ func TestRatesEndWithTheirLimit(t *testing.T) {
 
 // A saturated disk is not the limit while the uploads use all that a setting or the store allows.
 func TestDiskYieldsToCommonLimits(t *testing.T) {
-	for common, want := range map[flow.Limit]flow.Limit{
-		flow.None: flow.Disk, flow.Link: flow.Disk, flow.Bandwidth: flow.Bandwidth, flow.Throttling: flow.Throttling,
+	for common, want := range map[status.Limit]status.Limit{
+		status.NoLimit: status.LimitDisk, status.LimitLink: status.LimitDisk, status.LimitBandwidth: status.LimitBandwidth, status.LimitThrottling: status.LimitThrottling,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var w flow.Window
 			var got *status.Throughput
 			for range 7 {
-				got = addSample(&w, flow.Sample{Limit: flow.DiskOrCPU, WaitsForDisk: true}, common)
+				got = addSample(&w, flow.Sample{Limit: status.LimitDiskOrCPU, WaitsForDisk: true}, common)
 				time.Sleep(10 * time.Second)
 			}
-			if got == nil || flow.Limit(got.Limit) != want {
+			if got == nil || status.Limit(got.Limit) != want {
 				t.Errorf("under %q: %+v", common, got)
 			}
 		})

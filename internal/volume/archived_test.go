@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A segment whose object is archived stays local, later segments may be evicted, and the request is
@@ -27,7 +29,7 @@ func testArchivedObject(t *testing.T) {
 	puts, heads := w.store.Count("put"), w.store.Count("head")
 	for range 2 {
 		for _, start := range w.starts[:2] {
-			w.wantRefused(w.evict("t-0", start), ReasonArchived)
+			w.wantRefused(w.evict("t-0", start), status.ReasonArchived)
 			w.wantState("t-0", start, Uploaded)
 		}
 	}
@@ -54,7 +56,7 @@ func testArchivedObjectOfAnEviction(t *testing.T) {
 	evicting(w)
 	w.store.Archive(w.logObjects()[0], true)
 	w.segment("t-0", w.starts[0]).File.ensureTransfer().evicting = false
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonArchived)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonArchived)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A volume that is open cannot be opened a second time.
@@ -206,7 +207,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 			w.do(w.v.Owner.Check(t.Context()))
 			w.reopen()
 			lose(w, w.logObjects()[0])
-			w.wantRefused(w.evict("t-0", start), ReasonLost)
+			w.wantRefused(w.evict("t-0", start), status.ReasonLost)
 			w.wantState("t-0", start, Local)
 			w.remote(start)
 			w.collectAll()

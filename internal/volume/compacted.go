@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // By default, a compacted partition is neither uploaded nor evicted. The broker's log cleaner reads
@@ -99,11 +100,11 @@ func (ct *compactionTracker) classify(p *Partition) {
 	rule := ct.ruleOf(p)
 	cleaned := p.isCleaned(rule)
 	excluded := cleaned && !rule.Upload
-	if excluded && (p.reason == "" || p.reason == ReasonHiddenFile) {
+	if excluded && (p.reason == "" || p.reason == status.ReasonHiddenFile) {
 		p.reason = layout.Compaction
 	}
 	// The stored manifest of a stray must stay usable.
-	stray := p.reason == layout.Stray && p.state.Compacted && p.state.Never != ReasonTieringOff
+	stray := p.reason == layout.Stray && p.state.Compacted && p.state.Never != status.ReasonTieringOff
 	everCleaned := cleaned || p.state.Never == layout.Compaction
 	ct.setUploadedCompacted(p, !excluded && everCleaned && (p.reason == "" || stray))
 }

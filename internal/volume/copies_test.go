@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func flipBit(b []byte) []byte { b[len(b)/2] ^= 1; return b }
@@ -115,7 +116,7 @@ func TestRehydrationUsesAnotherCopy(t *testing.T) {
 			w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 			w.repairCopies(0)
 			if fault == "archived" {
-				w.wantRefused(w.evict("t-0", 0), ReasonArchived)
+				w.wantRefused(w.evict("t-0", 0), status.ReasonArchived)
 				return
 			}
 			w.remote(0)
@@ -144,7 +145,7 @@ func testMarkedUploadIsReplaced(t *testing.T) {
 	}
 	w.repairCopies(0)
 	for _, local := range all[1:] {
-		local.wantRefused(local.evict("t-0", 0), ReasonLost)
+		local.wantRefused(local.evict("t-0", 0), status.ReasonLost)
 		local.remote(0) // the claim of the damaged upload has not expired yet
 		local.collectAll()
 	}

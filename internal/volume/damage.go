@@ -16,13 +16,6 @@ import (
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
-const (
-	// ReasonDamaged means that a segment differs from its object, and waits for an operator's repair.
-	ReasonDamaged layout.Reason = "damaged"
-	// ReasonDisputed means that the segment may be the broker's work, so an operator must choose a side.
-	ReasonDisputed layout.Reason = "disputed"
-)
-
 // Damage keeps track of the suspects: the files in the state Uploaded that may differ from their
 // objects. A suspect keeps its marker, so the manifests, the references and the history continue to
 // name the good object, while reads and writes go to the disk. [Damage.Examine] finds out what has

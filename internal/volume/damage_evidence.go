@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // collectPlace adds the facts about the surroundings of the segment at a base offset, which may be
@@ -25,7 +26,7 @@ func (d *Damage) collectPlace(p *Partition, start uint64, e *evidence) error {
 	e.compacted = p.isCompacted() || p.state.Never == layout.Compaction
 	d.table.mu.RUnlock()
 	if successor.file == nil {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	e.next = successor.start
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Examine compares a suspect with its marker, which reads the file. An intact file is no suspect
@@ -58,7 +59,7 @@ func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bo
 	rewritable := d.table.factsOf(f).rewritable
 	f.mu.RUnlock()
 	if !isUploaded || !idle {
-		return unexamined, refuse(ReasonChanged)
+		return unexamined, refuse(status.ReasonChanged)
 	}
 	if state, _ := d.stateOf(f); state.appliesTo(s) && !rewritable {
 		return state.finding, nil
@@ -93,7 +94,7 @@ func (d *Damage) examine(ctx context.Context, p *Partition, s Segment, stored bo
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Uploaded || *f.rec != rec || f.changes.Load() != changes {
-		return unexamined, refuse(ReasonChanged)
+		return unexamined, refuse(status.ReasonChanged)
 	}
 	return found, d.apply(s, path, found)
 }
@@ -114,7 +115,7 @@ func (d *Damage) apply(s Segment, path string, found finding) error {
 
 	case intact:
 		if s.Active && transfer.origin == backing.Reactivated { // it has been sealed since, and is not flushed yet
-			return refuse(ReasonChanged)
+			return refuse(status.ReasonChanged)
 		}
 		if suspected {
 			d.record(f, backing.NoDamage)
@@ -161,7 +162,7 @@ func (d *Damage) Compare(ctx context.Context, f *File) error {
 	defer unix.Close(fd)
 	err = d.reader.CheckContained(ctx, fd, rec)
 	if now, _ := f.Record(); now != rec { // the upload has ended, so its object may be gone
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	if err != nil && !errors.Is(err, segment.ErrOtherBatch) {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // nextBirth returns once a new inode is younger than all existing ones.
@@ -150,7 +151,7 @@ func repairDrawnFile(w *world, r *rand.Rand) (outcome string) {
 		if repaired {
 			outcome = "repaired"
 		} else if err != nil {
-			w.wantRefused(err, ReasonDisputed)
+			w.wantRefused(err, status.ReasonDisputed)
 			outcome = "disputed"
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // examineAll examines the suspects as the background does, and returns the damaged ones.
@@ -57,13 +58,13 @@ func TestDamageDuringACrash(t *testing.T) {
 			if err := w.evict("t-0", 0); c.automatic {
 				w.do(err)
 			} else {
-				w.wantRefused(err, ReasonDamaged)
+				w.wantRefused(err, status.ReasonDamaged)
 			}
 			w.do(w.evict("t-0", w.starts[1]))
 
 			w.reopen()
 			for _, s := range w.examineAll() {
-				w.wantRefused(w.v.Transfers.ReleaseUpload(t.Context(), s.File), ReasonDamaged)
+				w.wantRefused(w.v.Transfers.ReleaseUpload(t.Context(), s.File), status.ReasonDamaged)
 				_, err := w.v.Transfers.Repair(t.Context(), s, true)
 				w.do(err)
 			}
@@ -141,7 +142,7 @@ func TestStartFileHasTheObjectsBytes(t *testing.T) {
 		rotten[len(rotten)-9] ^= 1
 		w.write(iggyPartition+"/"+name(0), rotten)
 
-		w.wantRefused(evictIggy(w), ReasonChanged)
+		w.wantRefused(evictIggy(w), status.ReasonChanged)
 		w.do(evictIggy(w)) // a repair
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.do(w.readsAtStartup())

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func decommission(w *world) error {
@@ -60,7 +61,7 @@ func testDecommission(t *testing.T) {
 	}
 	w.open()
 	w.do(w.v.Owner.Check(t.Context()))
-	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
+	if why := w.partition("t-0").Reason(); why != status.ReasonTieringOff {
 		t.Errorf("the topic is tiered again: %q", why)
 	}
 }

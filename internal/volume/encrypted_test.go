@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // useKeys mounts the volume again with these keys.
@@ -39,12 +40,12 @@ func testMissingKeyKeepsInterruptedSegment(t *testing.T) {
 	w.useKeys(codec.StaticKeys{})
 	claimed(w)
 	w.wantState("t-0", 0, Rehydrating)
-	w.wantRefused(w.evict("t-0", 0), ReasonKey)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonKey)
 	if err := w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, codec.ErrKey) {
 		t.Errorf("a rehydration without the key: %v", err)
 	}
 	w.do(w.store.Delete(t.Context(), w.logObjects()...))
-	w.wantRefused(w.evict("t-0", 0), ReasonKey)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonKey)
 	w.useKeys(keys)
 	w.wantState("t-0", 0, Uploaded)
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
@@ -62,7 +63,7 @@ func testEncryptionOvertakesVerification(t *testing.T) {
 	w.do(err)
 	defer verified.Close()
 	*keys = w.newKeys()
-	w.wantRefused(verified.Encode(t.Context()), ReasonChanged)
+	w.wantRefused(verified.Encode(t.Context()), status.ReasonChanged)
 }
 
 // A write to a segment whose object cannot be decoded fails, and does not wait as for an outage.

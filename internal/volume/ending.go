@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An object stays unless the broker has ended its records.
@@ -168,7 +169,7 @@ func (tr *Transfers) ReleaseUpload(ctx context.Context, f *File) error {
 // releaseUnlessDamaged is ReleaseUpload for a change of the owner, which damage must not stop.
 func (tr *Transfers) releaseUnlessDamaged(ctx context.Context, f *File) error {
 	err := tr.ReleaseUpload(ctx, f)
-	if refused, ok := errors.AsType[*Refused](err); ok && refused.Reason == ReasonDamaged {
+	if refused, ok := errors.AsType[*Refused](err); ok && refused.Reason == status.ReasonDamaged {
 		return nil
 	}
 	return err
@@ -201,7 +202,7 @@ func (tr *Transfers) discardUpload(f *File, cause endCause) error {
 		return err
 	}
 	if f.state == Uploaded {
-		return refuse(ReasonDamaged)
+		return refuse(status.ReasonDamaged)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func endTiering(w *world) error { return w.partition("t-0").EndTiering() }
@@ -34,7 +35,7 @@ func TestEndTieringDuringUpload(t *testing.T) { bubble(t, testEndTieringDuringUp
 func testEndTieringDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	err := verifiedUpload(0, endTiering)(w)
-	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != ReasonTieringOff {
+	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != status.ReasonTieringOff {
 		t.Errorf("the upload ended with %v", err)
 	}
 	w.wantState("t-0", w.starts[0], Local)
@@ -56,7 +57,7 @@ func testEndTieringFails(t *testing.T) {
 	w.do(os.Remove(hidden))
 	w.do(endTiering(w))
 	w.reopen()
-	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
+	if why := w.partition("t-0").Reason(); why != status.ReasonTieringOff {
 		t.Errorf("after a restart: %q", why)
 	}
 }
@@ -75,7 +76,7 @@ func testEndTieringLater(t *testing.T) {
 	w.write("u-0/"+first(w), firstLog(w))
 	w.open()
 	w.v.Table.Watch().Close()
-	if why, other := w.partition("t-1").Reason(), w.partition("u-0").Reason(); why != ReasonTieringOff || other != "" {
+	if why, other := w.partition("t-1").Reason(), w.partition("u-0").Reason(); why != status.ReasonTieringOff || other != "" {
 		t.Errorf("got %q, and %q for another topic", why, other)
 	}
 }
@@ -118,7 +119,7 @@ func testTieringOffForTheVolume(t *testing.T) {
 	w.do(backing.SetTieringOff(w.v.Disk.State))
 	w.reopen()
 	w.v.Table.Watch().Close()
-	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
+	if why := w.partition("t-0").Reason(); why != status.ReasonTieringOff {
 		t.Errorf("got %q", why)
 	}
 }

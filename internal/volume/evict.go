@@ -13,22 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/alert"
-)
-
-// These are the reasons for which a segment is not evicted.
-const (
-	ReasonActive      layout.Reason = "active"
-	ReasonFloor       layout.Reason = "above the uploaded prefix"
-	ReasonNotYet      layout.Reason = "not uploaded yet"
-	ReasonLinked      layout.Reason = "hard links"
-	ReasonChanged     layout.Reason = "changed since its upload"
-	ReasonBounds      layout.Reason = "checkpoints cannot be read"
-	ReasonGone        layout.Reason = "gone"
-	ReasonRemote      layout.Reason = "remote already"
-	ReasonQuarantine  layout.Reason = "quarantined"
-	ReasonLost        layout.Reason = "its object is lost"
-	ReasonUnreachable layout.Reason = "the store does not answer"
-	ReasonArchived    layout.Reason = "its object is in an archive class"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // eviction is one run of [Transfers.Evict].
@@ -67,8 +52,8 @@ func (tr *Transfers) evict(ctx context.Context, e *eviction) error {
 	// Without the broker's checkpoints, any segment may be one that log recovery still needs.
 	bounds, err := tr.table.Bounds()
 	if err != nil {
-		tr.log.Warn("cannot evict", "reason", ReasonBounds, "err", err)
-		return refuse(ReasonBounds)
+		tr.log.Warn("cannot evict", "reason", status.ReasonBounds, "err", err)
+		return refuse(status.ReasonBounds)
 	}
 
 	f.mu.RLock()
@@ -77,7 +62,7 @@ func (tr *Transfers) evict(ctx context.Context, e *eviction) error {
 	f.mu.RUnlock()
 	inFlight := (state == Evicting || state == Rehydrating) && !interrupted
 	if state == Remote || inFlight {
-		return refuse(ReasonRemote)
+		return refuse(status.ReasonRemote)
 	}
 
 	// During an outage, fail before anything is opened. An interrupted file may be truncated
@@ -195,16 +180,16 @@ func (e *eviction) checkPreconditions() error {
 		return linux.PathError("stat", e.name, err)
 	}
 	if st.Nlink > 1 {
-		return refuse(ReasonLinked)
+		return refuse(status.ReasonLinked)
 	}
 
 	if e.awaitsRenewal() {
-		return refuse(ReasonRenewing)
+		return refuse(status.ReasonRenewing)
 	}
 
 	// Do not rename a file for which drainDirtyPages is bound to fail.
 	if e.writeback.mayBeDirty(f) && !e.writeback.canFlush(f) {
-		return refuse(ReasonDirtyPages)
+		return refuse(status.ReasonDirtyPages)
 	}
 	return nil
 }
@@ -222,7 +207,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 	before := f.snapshot()
 	rec := before.rec
 	if before.state != Uploaded {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	// Ask the store first, so that an outage does not cost a read of the whole file.
@@ -249,7 +234,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		}
 	}
 	if found == superseded {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	if stored {
 		return e.damage.Compare(ctx, f) // renameToRemote checks the file again
@@ -258,7 +243,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Uploaded || *f.rec != rec {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	message := "an object is lost; the local segment is intact and will be uploaded again"
@@ -266,7 +251,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		message = "an object is lost, and the local segment is damaged; it will be uploaded as it is"
 	}
 	e.log.Error(message, "segment", e.name, "upload", rec.UploadID, alert.Event())
-	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byObjectLoss), refuse(ReasonLost))
+	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byObjectLoss), refuse(status.ReasonLost))
 }
 
 // acceptStamp spares the segment its comparison if it has a valid stamp.
@@ -301,7 +286,7 @@ func (e *eviction) renameToRemote() error {
 	}
 	err = e.disk.Step("evict:times", func() error { return setMarkerTimes(dir, e.name, linux.TimesOf(&st)) })
 	if errors.Is(err, unix.ENOENT) {
-		return refuse(ReasonChanged) // a mutation has removed the marker
+		return refuse(status.ReasonChanged) // a mutation has removed the marker
 	}
 	if err != nil {
 		return err
@@ -343,25 +328,25 @@ func (e *eviction) lastBlocker(mtime unix.Timespec) layout.Reason {
 	f := e.s.File
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
-		return ReasonGone
+		return status.ReasonGone
 	}
 
 	switch {
 	case f.state == Local:
-		return ReasonChanged
+		return status.ReasonChanged
 	case f.state != Uploaded:
-		return ReasonRemote
+		return status.ReasonRemote
 	case f.transferInfo().markerLink != newLink(e.p.dir, e.name) || st.Nlink == 0:
-		return ReasonGone
+		return status.ReasonGone
 	case st.Nlink > 1:
-		return ReasonLinked
+		return status.ReasonLinked
 	case st.Mtim != mtime:
-		return ReasonChanged
+		return status.ReasonChanged
 	}
 
 	if e.damaged != nil {
 		if !e.repairApplies() {
-			return ReasonChanged
+			return status.ReasonChanged
 		}
 		return ""
 	}
@@ -370,7 +355,7 @@ func (e *eviction) lastBlocker(mtime unix.Timespec) layout.Reason {
 		e.damage.Suspect(f)
 	}
 	if e.damage.isSuspect(f) {
-		return ReasonChanged
+		return status.ReasonChanged
 	}
 	return e.p.evictionBlocker(e.s.Start, e.bounds)
 }
@@ -416,7 +401,7 @@ func (e *eviction) freeLocalData() error {
 
 	f.ensureTransfer().evicting = false
 	if f.state != Evicting {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	return e.markers.convertToMarker("evict", f, e.fd)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An unverified segment is not evicted if the store lacks its block checksums, because it could not
@@ -21,7 +22,7 @@ func testUnverifiedSegmentWithoutChecksums(t *testing.T) {
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), key))
 	w.do(w.v.Owner.Check(t.Context()))
-	w.wantRefused(w.evict("t-0", 0), ReasonLost)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonLost)
 	w.wantState("t-0", 0, Local)
 	w.remote(0)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // restoreIndexes gives a segment that is being repaired the index files of its upload. Kafka's log
@@ -68,7 +69,7 @@ func (tr *Transfers) writeThroughMount(ctx context.Context, p *Partition, start 
 	}
 	following := p.filesAfter(start, 1)
 	if len(following) == 0 {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	fd, err := following[0].open(unix.O_PATH)

@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // While the recovery test fails, an object of the right size is no evidence that its segment can be read.
@@ -48,7 +49,7 @@ func (e *eviction) readBack(ctx context.Context) error {
 	f := e.s.File
 	rec, uploaded := f.Record()
 	if !uploaded {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	// The errors are no refusals, so that the caller backs off before the next download.
@@ -69,7 +70,7 @@ func (e *eviction) readBack(ctx context.Context) error {
 		return err
 	case !fileIntact:
 		e.damage.Suspect(f)
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	case !objectIntact:
 		return e.replaceDamagedObject(ctx, rec)
 	}
@@ -92,8 +93,8 @@ func (e *eviction) replaceDamagedObject(ctx context.Context, rec marker.Marker) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Uploaded || *f.rec != rec {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	e.log.Error("an object is damaged; the local segment is intact and will be uploaded again", "segment", e.name, "upload", rec.UploadID, alert.Event())
-	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byObjectLoss), refuse(ReasonLost))
+	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byObjectLoss), refuse(status.ReasonLost))
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func (w *world) requireReadBack() {
@@ -37,7 +38,7 @@ func TestReadBackReplacesDamagedObject(t *testing.T) {
 			w.requireReadBack()
 			w.store.Corrupt(w.logObjects()[0], flipBit)
 
-			w.wantRefused(w.evict("t-0", 0), ReasonLost)
+			w.wantRefused(w.evict("t-0", 0), status.ReasonLost)
 			w.wantState("t-0", 0, Local)
 			w.remote(0)
 			w.wantContent(w.dir("t-0"), name(0), w.logs[0])

@@ -6,15 +6,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonBrokerMustStop means that a segment cannot be repaired while the broker runs. Kafka lists the
-// segments and reads their sizes once, serves no more than that, and truncates each file to that size at
-// its shutdown.
-const ReasonBrokerMustStop layout.Reason = "damaged, and opened since"
 
 // Repair evicts a damaged segment to its object, and restores its index files. Unlike [Transfers.Evict],
 // it ignores the broker's checkpoints and the state of the other segments, because the file is of no use
@@ -49,11 +44,11 @@ func (d *Damage) CheckRepair(ctx context.Context, s Suspect) (repaired bool, err
 func (s Suspect) refusal(requested bool) error {
 	switch {
 	case s.Disputed:
-		return refuse(ReasonDisputed)
+		return refuse(status.ReasonDisputed)
 	case !s.Corrupt && !requested:
-		return refuse(ReasonDamaged)
+		return refuse(status.ReasonDamaged)
 	case s.WrongSizeLoaded:
-		return refuse(ReasonBrokerMustStop)
+		return refuse(status.ReasonBrokerMustStop)
 	}
 	return nil
 }
@@ -107,7 +102,7 @@ func (e *eviction) restoreSize(ctx context.Context) error {
 
 	// The start file may have waited for the store. The broker's active segment must keep its size.
 	if err := e.checkRepairable(); err != nil || e.damaged == nil || !e.damaged.Repairable {
-		return cmp.Or(err, refuse(ReasonChanged))
+		return cmp.Or(err, refuse(status.ReasonChanged))
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // resume evicts a file whose eviction or rehydration was interrupted. The inode may still have all
@@ -79,7 +80,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Evicting || f.transferInfo().evicting {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	if err := e.markers.undoEviction(f); err != nil {
 		return err
@@ -90,20 +91,20 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 // whyKeep returns why the store's object cannot replace the local data, or "" if it can.
 func (e *eviction) whyKeep(ctx context.Context, rec marker.Marker) (layout.Reason, error) {
 	if e.awaitsRenewal() {
-		return ReasonRenewing, nil
+		return status.ReasonRenewing, nil
 	}
 	if e.storeCheck.requiresReadBack() { // the next eviction starts from the beginning, and does that
-		return ReasonChanged, nil
+		return status.ReasonChanged, nil
 	}
 
 	stored, err := e.storeCheck.checkStored(ctx, rec)
 	switch {
 	case errors.Is(err, objstore.ErrArchived): // it cannot be read, so it is no better than a lost one
-		return ReasonArchived, nil
+		return status.ReasonArchived, nil
 	case err != nil || stored:
 		return "", err
 	}
-	return ReasonLost, nil
+	return status.ReasonLost, nil
 }
 
 // finish takes an interrupted file to the state Remote.
@@ -113,7 +114,7 @@ func (e *eviction) finish() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.isInterrupted() {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	// The rename to N.remote may not be durable yet, and must be before the truncation.

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -129,7 +130,7 @@ func (sc *StoreCheck) checkStored(ctx context.Context, rec marker.Marker) (bool,
 		return false, err
 	case errors.Is(err, objstore.ErrArchived):
 		sc.recordResult(nil)
-		return false, fmt.Errorf("%w: %w", refuse(ReasonArchived), err)
+		return false, fmt.Errorf("%w: %w", refuse(status.ReasonArchived), err)
 	case err != nil && sc.storeReachable(ctx):
 		sc.recordResult(nil)
 		return false, fmt.Errorf("cannot confirm that the store still has the segment's object: %w", err)
@@ -181,7 +182,9 @@ func (sc *StoreCheck) storeReachable(ctx context.Context) bool {
 	return err == nil
 }
 
-func refuseUnavailable(err error) error { return fmt.Errorf("%w: %w", refuse(ReasonUnreachable), err) }
+func refuseUnavailable(err error) error {
+	return fmt.Errorf("%w: %w", refuse(status.ReasonUnreachable), err)
+}
 
 // headObject reports whether the store has an object with the expected size. It reports an object
 // as lost only after an ownership check has confirmed that this is the right store. It fails with

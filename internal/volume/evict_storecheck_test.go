@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An eviction checks the store before it compares a file that the scan found with its marker. It
@@ -39,7 +40,7 @@ func testEvictionChecksTheStoreFirst(t *testing.T) {
 	heads := w.store.Count("head")
 	for _, start := range w.starts[:2] {
 		err := w.evict("t-0", start)
-		w.wantRefused(err, map[uint64]layout.Reason{0: ReasonUnreachable, w.starts[1]: ReasonUnreachable}[start])
+		w.wantRefused(err, map[uint64]layout.Reason{0: status.ReasonUnreachable, w.starts[1]: status.ReasonUnreachable}[start])
 		if !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("got %v, want the store's failure", err)
 		}
@@ -53,7 +54,7 @@ func testEvictionChecksTheStoreFirst(t *testing.T) {
 	}
 	w.store.SetHook(nil)
 	w.v.StoreCheck.EndBackoff()
-	w.wantRefused(w.evict("t-0", 0), ReasonDamaged)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonDamaged)
 	w.wantContent(w.dir("t-0"), name(0), differs)
 	if err := w.v.StoreCheck.Err(); err != nil {
 		t.Errorf("the store has responded: %v", err)
@@ -73,7 +74,7 @@ func testFoundPairIsReadOnce(t *testing.T) {
 			w.do(w.link(first(w), "backup"))
 		}
 	}
-	w.wantRefused(w.evict("t-0", 0), ReasonLinked)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonLinked)
 	w.step = nil
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), "backup"))
 
@@ -89,7 +90,7 @@ func testEvictionChecksOnce(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 	w.do(w.link(first(w), "backup"))
 	heads := w.store.Count("head")
-	w.wantRefused(w.evict("t-0", 0), ReasonLinked)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonLinked)
 	if n := w.store.Count("head") - heads; n != 0 {
 		t.Errorf("%d requests for a segment that stays anyway", n)
 	}
@@ -131,9 +132,9 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 					f.ensureTransfer().evicting = false // as if the eviction had failed
 				}
 				lose(w, w.logObjects()[0])
-				w.wantRefused(w.evict("t-0", 0), ReasonLost)
+				w.wantRefused(w.evict("t-0", 0), status.ReasonLost)
 				if w.segment("t-0", 0).State == Uploaded {
-					w.wantRefused(w.evict("t-0", 0), ReasonLost)
+					w.wantRefused(w.evict("t-0", 0), status.ReasonLost)
 				}
 				w.wantState("t-0", 0, Local)
 				w.remote(0)

@@ -5,6 +5,8 @@ package volume
 import (
 	"errors"
 	"testing"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A second eviction leaves a segment alone while the first is in flight, because the first may
@@ -21,7 +23,7 @@ func testEvictionAtWork(t *testing.T) {
 		}
 		evictions++
 		var refused *Refused
-		if err := w.evict("t-0", 0); !errors.As(err, &refused) || refused.Reason != ReasonRemote {
+		if err := w.evict("t-0", 0); !errors.As(err, &refused) || refused.Reason != status.ReasonRemote {
 			t.Errorf("the second eviction: %v", err)
 		}
 		if state := w.segment("t-0", 0).State; state != Evicting {

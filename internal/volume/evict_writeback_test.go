@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // openForWriteback enables the write-back cache, and opens the first segment for writing. flush sends the
@@ -68,7 +69,7 @@ func testWriteJustBeforeEviction(t *testing.T) {
 	w.v.Transfers.OnEvicting(func(h linux.Handle) bool { notified = append(notified, h); return true })
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonChanged)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	if w.store.Count("get") != 0 || !slices.Equal(notified, []linux.Handle{o.h}) {
 		t.Errorf("%d GETs, told of %d files", w.store.Count("get"), len(notified))
@@ -87,7 +88,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	for range 2 {
-		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
+		w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonDirtyPages)
 		w.wantState("t-0", w.starts[0], Uploaded)
 	}
 	if backingNames := w.listBacking("t-0"); flushes != 1 || !slices.Contains(backingNames, first(w)) || slices.Contains(backingNames, backing.RemoteName(first(w))) {
@@ -95,7 +96,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 	}
 	o.f.ensureRare().flush.reset()
 	w.v.Transfers.OnEvicting(func(linux.Handle) bool { return false })
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonDirtyPages)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.v.Transfers.OnEvicting(nil)
 	fail = nil
@@ -135,7 +136,7 @@ func testWriteBeforeKilledEviction(t *testing.T) {
 	w.do(w.v.Owner.Check(t.Context()))
 	w.wantState("t-0", w.starts[0], Rehydrating)
 	gets := w.store.Count("get")
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonChanged)
 	if n := w.store.Count("get") - gets; n != 0 {
 		t.Errorf("%d GETs", n)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An unlinked remote segment stays readable through an open descriptor. Its object is deleted after
@@ -115,7 +116,7 @@ func testTopicDeletedDuringAnUpload(t *testing.T) {
 	for _, o := range u.Objects {
 		w.do(storetest.ErrOf(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true})))
 	}
-	w.wantRefused(u.Commit(), ReasonGone)
+	w.wantRefused(u.Commit(), status.ReasonGone)
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v, tombstones %v", got, w.v.Deletions.Pending())

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A directory that version 1 does not see is not tiered, because its remote segments would be
@@ -26,10 +27,10 @@ func testPartitionsThatVersion1DoesNotSee(t *testing.T) {
 	w.write("recovery-point-offset-checkpoint", []byte("0\n2\norders 0 1000000\n.tierfs-orders 0 1000000\n"))
 	w.write("replication-offset-checkpoint", []byte("0\n2\norders 0 1000000\n.tierfs-orders 0 1000000\n"))
 	w.reopen()
-	if got := w.partition(".tierfs-orders-0").Reason(); got != ReasonHiddenName {
+	if got := w.partition(".tierfs-orders-0").Reason(); got != status.ReasonHiddenName {
 		t.Errorf("reason %q", got)
 	}
-	w.wantRefused(w.upload(".tierfs-orders-0", 0), ReasonHiddenName)
+	w.wantRefused(w.upload(".tierfs-orders-0", 0), status.ReasonHiddenName)
 	w.do(w.upload("orders-0", 0))
 	w.do(w.evict("orders-0", 0))
 	w.wantContent(w.dir(".tierfs-orders-0"), name(0), w.logs[0])

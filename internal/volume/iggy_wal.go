@@ -9,9 +9,6 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 )
 
-// ReasonInWAL means that a segment waits for a checkpoint of Iggy's write-ahead log.
-const ReasonInWAL layout.Reason = "in the write-ahead log"
-
 // InWAL reports whether Iggy's write-ahead log has a hard link to a segment of the partition.
 func (p *Partition) InWAL(s Segment) bool { return p.table.linkedByWAL(newLink(p.dir, s.Name())) }
 

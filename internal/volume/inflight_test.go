@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An eviction that failed after its rename is finished by the next one.
@@ -42,7 +43,7 @@ func testNoTrustedReadDuringAMutation(t *testing.T) {
 	w.do(err)
 	done, err := s.File.Mutate(context.Background(), Mutation{Kind: Write})
 	w.do(err)
-	w.wantRefused(w.upload("t-0", 0), ReasonWriting)
+	w.wantRefused(w.upload("t-0", 0), status.ReasonWriting)
 	use, err := s.File.Usage()
 	w.do(err)
 	if use.Size != before.Size {
@@ -187,7 +188,7 @@ func testEvictionOfWhatBecameActive(t *testing.T) {
 	<-waits
 	w.do(w.delete(w.dir("t-0"), name(w.starts[1])))
 	src.Release()
-	w.wantRefused(<-evicted, ReasonActive)
+	w.wantRefused(<-evicted, status.ReasonActive)
 }
 
 // A truncation to 0 needs no data, and cancels a rehydration that is waiting for the store.

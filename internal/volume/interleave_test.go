@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An actor is a background operation that can be paused at its crash points while others continue.
@@ -236,7 +237,7 @@ func (w *world) wantOriginalBack(rec marker.Marker) {
 
 		_, err = w.v.Transfers.Repair(w.t.Context(), s, true)
 		if bytes.HasPrefix(before, smallerLog(w)) {
-			w.wantRefused(err, ReasonDisputed)
+			w.wantRefused(err, status.ReasonDisputed)
 			w.wantObjectKept(before, firstLog(w))
 			return
 		}

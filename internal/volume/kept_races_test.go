@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A finding applies only while the next segment begins where it did. The broker may truncate the log
@@ -63,7 +64,7 @@ func testRepairDoesNotResizeTheActiveSegment(t *testing.T) {
 			removeLater(w)
 		}
 	}
-	w.wantRefused(repairFirst(w), ReasonChanged)
+	w.wantRefused(repairFirst(w), status.ReasonChanged)
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w)[:size])
 }
 

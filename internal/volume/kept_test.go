@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // This file has the helpers for the two outcomes of a change of an uploaded segment. The last segment
@@ -122,7 +123,7 @@ func (w *world) wantObjectKept(now, original []byte) {
 // what was written, and that a repair brings the original bytes back.
 func (w *world) wantRepairable(now, original []byte) {
 	w.t.Helper()
-	w.wantRefused(evictFirst(w), ReasonDamaged)
+	w.wantRefused(evictFirst(w), status.ReasonDamaged)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.wantObjectKept(now, original)
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func name(start uint64) string { return segment.FormatBaseOffset(start) + ".log" }
@@ -27,10 +28,10 @@ func testUploadAndEvict(t *testing.T) {
 	var before unix.Stat_t
 	w.do(unix.Fstatat(d.FD, name(start), &before, 0))
 
-	w.wantRefused(w.evict("t-0", start), ReasonNotYet)
+	w.wantRefused(w.evict("t-0", start), status.ReasonNotYet)
 	w.do(w.upload("t-0", start))
 	w.wantState("t-0", start, Uploaded)
-	w.wantRefused(w.upload("t-0", start), ReasonUploaded)
+	w.wantRefused(w.upload("t-0", start), status.ReasonUploaded)
 	w.do(w.evict("t-0", start))
 	w.wantState("t-0", start, Remote)
 	w.wantContent(d, name(start), w.logs[start])
@@ -48,9 +49,9 @@ func testUploadAndEvict(t *testing.T) {
 		slices.Contains(got, segment.FormatBaseOffset(start)+".uploaded") {
 		t.Errorf("backing files: %v", got)
 	}
-	w.wantRefused(w.evict("t-0", w.starts[2]), ReasonFloor)
-	w.wantRefused(w.evict("t-0", w.starts[3]), ReasonActive)
-	w.wantRefused(w.upload("t-0", w.starts[3]), ReasonActive)
+	w.wantRefused(w.evict("t-0", w.starts[2]), status.ReasonFloor)
+	w.wantRefused(w.evict("t-0", w.starts[3]), status.ReasonActive)
+	w.wantRefused(w.upload("t-0", w.starts[3]), status.ReasonActive)
 
 	w.reopen()
 	w.wantState("t-0", start, Remote)
@@ -93,7 +94,7 @@ func testWriteForgetsTheObject(t *testing.T) {
 	}
 
 	w.do(w.create("t-0", second(w))) // the broker rolls the log
-	w.wantRefused(w.evict("t-0", start), ReasonNotYet)
+	w.wantRefused(w.evict("t-0", start), status.ReasonNotYet)
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:1])))
 	w.do(w.upload("t-0", start))
 	if got := w.logObjects(); len(got) != 2 || slices.Equal(got, old) {
@@ -113,7 +114,7 @@ func testWriteIntoSealedKeepsTheObject(t *testing.T) {
 	overwritten(w)
 	for range 2 {
 		w.wantNoTombstone()
-		w.wantRefused(uploadFirst(w), ReasonUploaded)
+		w.wantRefused(uploadFirst(w), status.ReasonUploaded)
 		w.wantObjectKept(changedLog(w), firstLog(w))
 		w.reopen()
 	}
@@ -132,7 +133,7 @@ func testChangeDuringUpload(t *testing.T) {
 	w.do(err)
 	defer u.Close()
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, []byte("X"))))
-	w.wantRefused(u.Commit(), ReasonChanged)
+	w.wantRefused(u.Commit(), status.ReasonChanged)
 	w.wantState("t-0", start, Local)
 	if len(w.v.Deletions.Pending()) != 1 || len(w.listBacking(".tierfs/intents")) != 0 {
 		t.Fatalf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.listBacking(".tierfs/intents"))
@@ -194,7 +195,7 @@ func testDirtySidecarWaits(t *testing.T) {
 	done, err := e.File.Mutate(t.Context(), Mutation{Kind: Write})
 	w.do(err)
 	done()
-	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSidecar)
+	w.wantRefused(w.upload("t-0", w.starts[0]), status.ReasonSidecar)
 	watch := w.v.Table.Watch()
 	defer watch.Close()
 	watch.Take()

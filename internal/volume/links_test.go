@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A segment with a second hard link stays local, even if the link was created in the backing
@@ -22,7 +23,7 @@ func testEvictionRefusesLinks(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.do(os.Link(filepath.Join(w.path, "t-0", name(w.starts[0])), filepath.Join(w.path, "t-0", "other")))
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonLinked)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonLinked)
 }
 
 // A hard link to a remote segment keeps its bytes when the first name is gone, also over

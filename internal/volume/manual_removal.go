@@ -5,10 +5,10 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Kafka renames a segment or a directory before it deletes it, and rm does not. When rm takes the
@@ -22,9 +22,6 @@ import (
 //
 // If a broker serves the directory afterwards, the replica is back, like one that has moved away
 // and returned.
-
-// ReasonRemovedManually applies from a manual removal until a broker serves the partition again.
-const ReasonRemovedManually layout.Reason = "files were removed, and the broker has not run since"
 
 // removalQuietTime is how long no file of a partition must have been removed before a running
 // broker brings the replica back.
@@ -60,7 +57,7 @@ func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 
 // noteManual durably adds a segment to the history before it is removed.
 func (rs *Removals) noteManual(p *Partition, d Dir, start uint64) {
-	if reason := p.Reason(); reason != "" && reason != ReasonRemovedManually {
+	if reason := p.Reason(); reason != "" && reason != status.ReasonRemovedManually {
 		return
 	}
 	if !rs.hasHistory(p) {

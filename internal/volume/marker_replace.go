@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // switchSteps are the names of the steps of a [backing.Switch].
@@ -53,7 +54,7 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced
 
 	at, ok := f.primaryLink()
 	if f.state != Remote || *f.rec != rec || !ok {
-		return false, refuse(ReasonChanged)
+		return false, refuse(status.ReasonChanged)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {

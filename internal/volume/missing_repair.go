@@ -8,19 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonRemovedAtEnd means that a missing segment is not in the middle of its log. An operator may
-// have removed the oldest segments on purpose.
-const ReasonRemovedAtEnd layout.Reason = "removed from an end of its log"
 
 // CheckPutBack fails with a [*Refused] if [Transfers.PutBack] would.
 func (d *Damage) CheckPutBack(m Missing) error {
 	if m.AtEnd {
-		return refuse(ReasonRemovedAtEnd)
+		return refuse(status.ReasonRemovedAtEnd)
 	}
 
 	e := evidence{rec: m.Record, origin: backing.Removed}
@@ -29,11 +25,11 @@ func (d *Damage) CheckPutBack(m Missing) error {
 	}
 	if !e.objectMayReturn() {
 		d.missing.update(m.Partition.dir, m.Record.Start, func(e *missingEntry) { e.disputed = true })
-		return refuse(ReasonDisputed)
+		return refuse(status.ReasonDisputed)
 	}
 
 	if m.BrokerMustStop {
-		return refuse(ReasonBrokerMustStop)
+		return refuse(status.ReasonBrokerMustStop)
 	}
 	return nil
 }

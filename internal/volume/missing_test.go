@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 func indexName(start uint64) string { return segment.FormatBaseOffset(start) + ".index" }
@@ -128,7 +129,7 @@ func TestRemovedSegmentIsPutBack(t *testing.T) {
 			c.remove(w, name(start))
 			w.wantMissing(start)
 			stop := w.startBroker()
-			w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)), ReasonBrokerMustStop)
+			w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(start)), status.ReasonBrokerMustStop)
 			stop()
 
 			w.reopen()
@@ -153,7 +154,7 @@ func TestRemovedOldestSegmentEndsWithTheLogStart(t *testing.T) {
 		w := newUploadedWorld(t)
 		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 		w.reopen()
-		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(0)), ReasonRemovedAtEnd)
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(0)), status.ReasonRemovedAtEnd)
 		if first := w.partition("t-0").FirstOffset(); first != 0 {
 			t.Errorf("the log begins at %d", first)
 		}
@@ -177,7 +178,7 @@ func TestRemovedSegmentStaysOutAfterATruncation(t *testing.T) {
 		w.do(w.v.Namespace.Rename(d, name(w.starts[3]), d, name(w.starts[3])+".deleted", 0))
 		w.do(w.create("t-0", name(w.starts[3])))
 
-		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[2])), ReasonDisputed)
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[2])), status.ReasonDisputed)
 	})
 }
 
@@ -332,7 +333,7 @@ func TestRenamedOpenSegmentNeedsAStop(t *testing.T) {
 		w := newUploadedWorld(t)
 		stop := w.startBroker()
 		w.do(rename(second, movedAside)(w))
-		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[1])), ReasonBrokerMustStop)
+		w.wantRefused(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[1])), status.ReasonBrokerMustStop)
 		stop()
 		w.do(w.v.Transfers.PutBack(t.Context(), w.wantMissing(w.starts[1])))
 	})

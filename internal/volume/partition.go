@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A Partition is a directory that contains segments. Its methods may be called in parallel, and
@@ -79,7 +80,7 @@ func (p *Partition) Reason() layout.Reason {
 func (p *Partition) isTieringOff() bool {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
-	return p.state.Never == ReasonTieringOff
+	return p.state.Never == status.ReasonTieringOff
 }
 
 // Segments returns the partition's segments in ascending order.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // These methods of a Partition search its segments for work.
@@ -121,9 +122,9 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 	case reason != "":
 		return reason
 	case !ok:
-		return ReasonGone
+		return status.ReasonGone
 	case active:
-		return ReasonActive
+		return status.ReasonActive
 	}
 	n := 0
 	for n < len(earlier) && earlier[n].countsAsUploaded() {
@@ -133,21 +134,21 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 		p.extendPrefix(uploadedPrefix, floor+n, version)
 	}
 	if n < len(earlier) {
-		return ReasonFloor
+		return status.ReasonFloor
 	}
 	if own.isEmpty() {
-		return ReasonEmpty
+		return status.ReasonEmpty
 	}
 	switch own.file.State() {
 	case Local:
-		return ReasonNotYet
+		return status.ReasonNotYet
 	case Quarantined:
-		return ReasonQuarantine
+		return status.ReasonQuarantine
 	case Evicting, Remote, Rehydrating:
-		return ReasonRemote
+		return status.ReasonRemote
 	}
 	if own.file.Archived() {
-		return ReasonArchived
+		return status.ReasonArchived
 	}
 	return p.BlockedBy(bounds, next.start)
 }
@@ -161,9 +162,9 @@ func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.R
 	case reason != "":
 		return reason
 	case !ok:
-		return ReasonGone
+		return status.ReasonGone
 	case i+1 >= len(p.segments.entries):
-		return ReasonActive
+		return status.ReasonActive
 	}
 	return p.blockedBy(bounds, p.segments.entries[i+1].start)
 }
@@ -173,19 +174,19 @@ func (p *Partition) uploadBlocker(s Segment) layout.Reason {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
 	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
-		return ReasonSidecar // during a swap, the sidecar files may belong to another segment
+		return status.ReasonSidecar // during a swap, the sidecar files may belong to another segment
 	}
 
 	entries := p.segments.entries
 	i, ok := p.segments.find(s.Start)
 	if !ok || entries[i].file != s.File {
-		return ReasonGone
+		return status.ReasonGone
 	}
 
 	// A follower may have truncated its log, and filled the same file with other records. Against the
 	// listed end, those would count as corrupt.
 	if i+1 == len(entries) || entries[i+1].start != s.Next {
-		return ReasonChanged
+		return status.ReasonChanged
 	}
 	return ""
 }
@@ -198,9 +199,9 @@ func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
 	i, ok := p.segments.find(start)
 	switch {
 	case !ok:
-		return 0, ReasonGone
+		return 0, status.ReasonGone
 	case i+1 >= len(p.segments.entries):
-		return 0, ReasonActive
+		return 0, status.ReasonActive
 	}
 	return p.segments.entries[i+1].addedTick, ""
 }

@@ -9,18 +9,13 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // These are the reasons for which a partition is not tiered, in addition to those of its layout.
 const (
 	// reasonUndecided applies until the volume's layout is detected.
 	reasonUndecided layout.Reason = "layout not known yet"
-	// ReasonHiddenFile applies until an unreadable .tierfs-partition is restored or removed.
-	ReasonHiddenFile layout.Reason = "its .tierfs-partition cannot be read"
-	// ReasonHiddenName applies to a directory whose name looks like one of tierfs' own. A binary
-	// that knows only format version 1 would consider its remote segments deleted, and discard
-	// their state.
-	ReasonHiddenName layout.Reason = "version 1 of tierfs does not see directories of such a name"
 )
 
 // classify recomputes whether the partition is tiered. The caller holds Table.mu.
@@ -33,15 +28,15 @@ func (p *Partition) classify() {
 	switch {
 	case p.reason != "":
 	case backing.HiddenPath(p.path):
-		p.reason = ReasonHiddenName
+		p.reason = status.ReasonHiddenName
 	case p.state.Never != "" && p.state.Never != layout.Compaction:
 		p.reason = p.state.Never
 	case p.stateUnreadable:
-		p.reason = ReasonHiddenFile
+		p.reason = status.ReasonHiddenFile
 	case p.awaitsTopicID:
 		p.reason = reasonNoTopicID
 	case p.state.RemovedManually:
-		p.reason = ReasonRemovedManually
+		p.reason = status.ReasonRemovedManually
 	}
 	p.table.compaction.classify(p)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A partition whose state file is unreadable is listed and served, but not tiered until the file is
@@ -31,7 +32,7 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
 	w.open()
 	p := w.partition("t-0")
-	if p.Reason() != ReasonHiddenFile || len(p.Segments()) != 5 {
+	if p.Reason() != status.ReasonHiddenFile || len(p.Segments()) != 5 {
 		t.Errorf("%d segments, reason %q", len(p.Segments()), p.Reason())
 	}
 	if n := strings.Count(logged.String(), "level=ERROR"); n != 1 || !strings.Contains(logged.String(), "t-0") {
@@ -40,8 +41,8 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	for _, start := range w.starts {
 		w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 	}
-	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonHiddenFile)
-	w.wantRefused(w.upload("t-0", w.starts[2]), ReasonHiddenFile)
+	w.wantRefused(w.evict("t-0", w.starts[1]), status.ReasonHiddenFile)
+	w.wantRefused(w.upload("t-0", w.starts[2]), status.ReasonHiddenFile)
 
 	w.do(w.create("t-0", segment.FormatBaseOffset(1<<40)+".log.cleaned")) // would be recorded in the state file
 	if now, err := os.ReadFile(hidden); err != nil || !bytes.Equal(now, kept[:len(kept)/2]) {

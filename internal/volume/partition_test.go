@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // One file of Kafka's cleaner ends the tiering of a partition, also after that file is
@@ -120,8 +121,8 @@ func testFloor(t *testing.T) {
 		}
 	}
 	want(1, "")
-	want(2, ReasonNotYet)
-	want(4, ReasonFloor)
+	want(2, status.ReasonNotYet)
+	want(4, status.ReasonFloor)
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
 	if p.segments.prefixes[uploadedPrefix] != 4 {
@@ -132,8 +133,8 @@ func testFloor(t *testing.T) {
 	w.do(w.mutate(d, name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
 	discard(1)
 	want(0, "")
-	want(1, ReasonNotYet)
-	want(4, ReasonFloor)
+	want(1, status.ReasonNotYet)
+	want(4, status.ReasonFloor)
 	w.do(w.upload("t-0", w.starts[1]))
 	want(4, "")
 	w.do(w.delete(d, name(w.starts[0])))
@@ -141,7 +142,7 @@ func testFloor(t *testing.T) {
 	w.do(w.v.Namespace.Rename(d, name(w.starts[2]), d, name(w.starts[2])+deletedSuffix, 0))
 	w.write("t-0/y", w.logs[w.starts[2]])
 	w.do(w.v.Namespace.Rename(d, "y", d, name(w.starts[2]), 0))
-	want(4, ReasonFloor)
+	want(4, status.ReasonFloor)
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
 
@@ -154,7 +155,7 @@ func testFloor(t *testing.T) {
 	discard(3)
 	w.step = nil
 	p.extendPrefix(uploadedPrefix, 5, version) // the result of a scan that began before the change
-	want(4, ReasonFloor)
+	want(4, status.ReasonFloor)
 }
 
 // The searches for segments to upload or evict skip the finished ones, and notice when one of those

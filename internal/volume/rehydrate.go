@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/reserve"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // storeError wraps an error of the store. It tells such errors from those of the local disk, which
@@ -304,7 +305,7 @@ func (tr *Transfers) endRehydration(w *rehydration, failed error) error {
 	}
 	if failed != nil {
 		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
-			failed = refuse(ReasonGone) // the object was deleted along with its segment
+			failed = refuse(status.ReasonGone) // the object was deleted along with its segment
 		}
 		return errors.Join(failed, tr.markers.convertToMarker("rehydrate", f, w.fd))
 	}

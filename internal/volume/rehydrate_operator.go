@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A Pace limits the rate of a transfer. It is called after each piece with the size of the piece.
@@ -68,7 +69,7 @@ func (tr *Transfers) RehydrateOnRequest(ctx context.Context, f *File, pace Pace)
 		case Local, Uploaded:
 			return nil
 		case Quarantined:
-			return refuse(ReasonQuarantine)
+			return refuse(status.ReasonQuarantine)
 		case Evicting:
 			if err := tr.cancelEviction(f); err != nil {
 				return err

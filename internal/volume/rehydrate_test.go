@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // breaking is a store whose response bodies fail after some bytes.
@@ -88,5 +89,5 @@ func testRehydrationOfTheUnlinked(t *testing.T) {
 			w.collectAll()
 		}
 	}
-	w.wantRefused(w.v.Transfers.Rehydrate(t.Context(), f), ReasonGone)
+	w.wantRefused(w.v.Transfers.Rehydrate(t.Context(), f), status.ReasonGone)
 }

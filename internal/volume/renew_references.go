@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -24,10 +23,6 @@ import (
 // A mount that has taken ownership of its volume from another disk or machine cannot rely on the
 // references in its markers. The previous owner may have deleted them, or may be about to. Each
 // shared object therefore gets a new reference before the volume evicts or deletes anything.
-
-// ReasonRenewing means that a shared segment stays local until [Renewer.Renew] has renewed the
-// volume's references.
-const ReasonRenewing layout.Reason = "the volume was taken over, and does not hold its object yet"
 
 // parallelRenewals is the number of references that are renewed in parallel.
 const parallelRenewals = 8

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // writtenStart is the base offset of the segment that writeSegment creates.
@@ -143,7 +144,7 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 					w.damageWritten(c.damageAt)
 				}
 
-				w.wantRefused(w.upload("t-0", writtenStart), ReasonChanged)
+				w.wantRefused(w.upload("t-0", writtenStart), status.ReasonChanged)
 				w.wantState("t-0", writtenStart, Local)
 				if objects := w.logObjects(); len(objects) != 0 {
 					t.Fatalf("another replica could adopt %v", objects)
@@ -171,7 +172,7 @@ func testCommitNeedsTheVerification(t *testing.T) {
 
 	log := u.Objects[len(u.Objects)-1]
 	w.do(storetest.ErrOf(w.store.Put(t.Context(), log.Key, objstore.BytesBody(w.logs[writtenStart]), objstore.PutOptions{})))
-	w.wantRefused(u.Commit(), ReasonChanged)
+	w.wantRefused(u.Commit(), status.ReasonChanged)
 	w.wantState("t-0", writtenStart, Local)
 }
 

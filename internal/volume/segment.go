@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Segment is a snapshot of one segment of a partition.
@@ -44,7 +45,7 @@ func (s Segment) Anomaly() layout.Reason {
 	switch {
 	case !hasObject(s.State):
 	case s.Record.Flags&marker.FlagBlockChecksums != 0:
-		return ReasonUnverified
+		return status.ReasonUnverified
 	case !s.Active && s.Record.End >= s.Next:
 		return layout.Overlap
 	}

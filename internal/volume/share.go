@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // sharedKeyPrefix returns the key prefix of the partition's shared objects, or "" if its segments
@@ -39,11 +40,11 @@ func (tr *Transfers) joinGroup(inc marker.Incarnation, key string) error {
 	reg, ok := tr.registry.Get(inc)
 	switch {
 	case !ok:
-		return refuse(ReasonGone)
+		return refuse(status.ReasonGone)
 	case reg.Shared == key:
 		return nil
 	case reg.Shared != "":
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	reg.Shared = key
 	return tr.registry.Put("share:registry", inc, reg)
@@ -146,11 +147,11 @@ func (u *Upload) Reference(ctx context.Context, verify func(context.Context, Upl
 		}
 		if u.goodCopy.chosen { // the next attempt chooses again
 			u.file.ensureRare().upload.rejected.Store(u.share.found, true)
-			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
+			return fmt.Errorf("%w: %w", refuse(status.ReasonChanged), err)
 		}
 		u.transfers.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.logLink.name, "err", err)
 		if err := u.restart(ctx); err != nil {
-			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
+			return fmt.Errorf("%w: %w", refuse(status.ReasonChanged), err)
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A mount that takes ownership of its volume renews every reference before it evicts anything,
@@ -29,7 +30,7 @@ func testReferencesAreRenewed(t *testing.T) {
 	old, _ := w.segment("t-0", 0).File.Record()
 	w.do(w.v.owned.NoteTakeover(time.Now()))
 	w.reopen()
-	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonRenewing)
+	w.wantRefused(w.evict("t-0", w.starts[1]), status.ReasonRenewing)
 	w.do(w.v.Renewer.Renew(t.Context()))
 	now, _ := w.segment("t-0", 0).File.Record()
 	if now.RefID == old.RefID || now.UploadID != old.UploadID {
@@ -140,7 +141,7 @@ func testInterruptedEvictionAwaitsRenewal(t *testing.T) {
 	evicting(w)
 	w.segment("t-0", 0).File.ensureTransfer().evicting = false // as if the eviction had failed
 	w.do(w.v.owned.NoteTakeover(time.Now()))
-	w.wantRefused(w.evict("t-0", 0), ReasonRenewing)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonRenewing)
 
 	w.do(w.v.Renewer.Renew(t.Context()))
 	w.wantState("t-0", 0, Local)

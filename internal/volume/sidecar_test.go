@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An upload skips a sidecar file that is not a regular file, and neither fails nor blocks on it.
@@ -44,7 +45,7 @@ func testMarkerPathIsTaken(t *testing.T) {
 	start := w.starts[0]
 	markerPath := filepath.Join(w.path, "t-0", backing.UploadedName(name(start)))
 	w.do(os.Mkdir(markerPath, 0o755))
-	w.wantRefused(w.upload("t-0", start), ReasonMarkerPath)
+	w.wantRefused(w.upload("t-0", start), status.ReasonMarkerPath)
 	if n := w.store.Count("put"); n != 0 || len(w.v.Deletions.Pending()) != 0 {
 		t.Errorf("%d PUTs, tombstones %v", n, w.v.Deletions.Pending())
 	}

@@ -18,11 +18,8 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonStartFile means that a segment stays local because the ranges that the broker reads at
-// startup cannot be determined, or are too large for a start file.
-const ReasonStartFile layout.Reason = "its index does not fit"
 
 // writeStartFile writes the start file of a segment that is about to be evicted, if it needs one. If
 // the disk is full, it returns the file's content as pending, to be written after the eviction has
@@ -92,11 +89,11 @@ func (e *eviction) buildStartFile(ctx context.Context, dir int, rec marker.Marke
 	f.mu.RUnlock()
 	if !compared && !errors.Is(err, segment.ErrIndex) {
 		if found, err := e.damage.examine(ctx, e.p, e.s, true); found != intact {
-			return nil, cmp.Or(err, refuse(ReasonChanged))
+			return nil, cmp.Or(err, refuse(status.ReasonChanged))
 		}
 	}
 	e.startFiles.WarnNoIndex(path, err)
-	return nil, refuse(ReasonStartFile)
+	return nil, refuse(status.ReasonStartFile)
 }
 
 // writePendingStartFile writes a start file for which the disk had no space before the segment was

@@ -23,6 +23,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const iggyPartition = "streams/0/topics/0/partitions/0"
@@ -196,7 +197,7 @@ func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
 	whole, err := os.ReadFile(index)
 	w.do(err)
 	w.do(os.Remove(index))
-	w.wantRefused(evictIggy(w), ReasonStartFile)
+	w.wantRefused(evictIggy(w), status.ReasonStartFile)
 	w.do(os.WriteFile(index, whole, 0o644))
 	w.do(evictIggy(w))
 }

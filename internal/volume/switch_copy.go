@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // replaceUpload makes a segment independent of its shared upload, whose condition is own, and
@@ -27,7 +28,7 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 	case state == Uploaded:
 		return false, nil
 	case state != Remote: // it is being evicted or rehydrated
-		return false, refuse(ReasonChanged)
+		return false, refuse(status.ReasonChanged)
 	case !r.markers.mayTakeReference(f):
 		return false, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Partitions returns the directories that contain segments, sorted by path. Some are missing until
@@ -90,7 +91,7 @@ func (t *Table) ensurePartition(d Dir, path string) *Partition {
 		p.files.InheritTopicID(state.TopicID)
 	}
 	if created && t.inheritsTieringOff(p) {
-		never = ReasonTieringOff
+		never = status.ReasonTieringOff
 	}
 	if isNew && err != nil {
 		t.log.Error("a partition is not tiered until its .tierfs-partition file is restored from a backup or removed",

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // These are the searches of the segment table that other parts of the volume need.
@@ -109,7 +110,7 @@ func (t *Table) isUntiered(ended bool) bool {
 		if p.stateUnreadable || p.reason == "" {
 			return false
 		}
-		ended = ended || p.reason == ReasonTieringOff
+		ended = ended || p.reason == status.ReasonTieringOff
 	}
 	return ended
 }

@@ -4,13 +4,9 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonTieringOff means that an operator has turned tiering off for the partition's topic. It is
-// stored in the partition's state file, in a field that every version of tierfs honors.
-const ReasonTieringOff layout.Reason = "tiering was ended"
 
 // EndTiering durably turns off uploads and evictions for the partition, and for partitions that the
 // broker later adds to the topic. Remote segments stay remote and readable. An upload in flight is
@@ -31,7 +27,7 @@ func (p *Partition) EndTiering() error {
 	case unread:
 		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, backing.PartitionFile)
 	}
-	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.Never = ReasonTieringOff })
+	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.Never = status.ReasonTieringOff })
 	if err != nil { // Tiering continues until the change is durable.
 		p.table.mu.Lock()
 		defer p.table.mu.Unlock()
@@ -54,7 +50,7 @@ func (t *Table) propagateTieringOff() {
 	var added []*Partition
 	t.mu.RLock()
 	for _, p := range t.partitions {
-		topics[p.name.Topic] = topics[p.name.Topic] || p.reason == ReasonTieringOff
+		topics[p.name.Topic] = topics[p.name.Topic] || p.reason == status.ReasonTieringOff
 	}
 	for _, p := range t.partitions {
 		if p.reason == "" && (all || topics[p.name.Topic]) {
@@ -63,8 +59,8 @@ func (t *Table) propagateTieringOff() {
 	}
 	t.mu.RUnlock()
 	for _, p := range added {
-		if err := p.disqualify(ReasonTieringOff); err != nil {
-			t.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", ReasonTieringOff, "err", err, alert.Event())
+		if err := p.disqualify(status.ReasonTieringOff); err != nil {
+			t.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", status.ReasonTieringOff, "err", err, alert.Event())
 		}
 	}
 }
@@ -79,7 +75,7 @@ func (t *Table) inheritsTieringOff(p *Partition) bool {
 		return false
 	}
 	for _, other := range t.partitions {
-		if other.name.Topic == p.name.Topic && other.reason == ReasonTieringOff {
+		if other.name.Topic == p.name.Topic && other.reason == status.ReasonTieringOff {
 			return true
 		}
 	}

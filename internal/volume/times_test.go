@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 var longAgo = time.Unix(1600000000, 0)
@@ -180,7 +181,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 				set(w)
 			}
 		}
-		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
+		w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonChanged)
 		w.step = nil
 		w.do(w.evict("t-0", w.starts[0]))
 		w.wantModified(want)

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // damages lists changes that make a segment fail verification.
@@ -66,7 +67,7 @@ func TestUnverifiedSegments(t *testing.T) {
 				w.remote(start)
 			}
 			s := w.segment("t-0", 0)
-			if s.Anomaly() != ReasonUnverified || s.Record.End != s.Next-1 || w.segment("t-0", w.starts[1]).Anomaly() != "" {
+			if s.Anomaly() != status.ReasonUnverified || s.Record.End != s.Next-1 || w.segment("t-0", w.starts[1]).Anomaly() != "" {
 				t.Fatalf("%+v", s)
 			}
 			for range 2 {
@@ -153,7 +154,7 @@ func testEmptySegment(t *testing.T) {
 	w.write("t-0/"+name(w.starts[1]), nil)
 	w.reopen()
 	w.remote(0)
-	w.wantRefused(w.upload("t-0", w.starts[1]), ReasonEmpty)
+	w.wantRefused(w.upload("t-0", w.starts[1]), status.ReasonEmpty)
 	w.remote(w.starts[2])
 	p := w.partition("t-0")
 	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.CountsAsUploaded() || len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {

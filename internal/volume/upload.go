@@ -15,17 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
-)
-
-// These are the reasons why a segment is not uploaded.
-const (
-	ReasonUnverified layout.Reason = "does not verify"
-	ReasonSidecar    layout.Reason = "a file beside it is being written"
-	ReasonUploaded   layout.Reason = "uploaded already"
-	ReasonWriting    layout.Reason = "being written"
-	ReasonTooLarge   layout.Reason = "larger than a single object may be"
-	ReasonMarkerPath layout.Reason = "a directory stands where its record belongs"
-	ReasonEmpty      layout.Reason = "has no bytes" // the segment counts as uploaded
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -115,7 +105,7 @@ func (p *Verified) Begin() (_ *Upload, err error) {
 func (u *Upload) refuseIfChanged() error {
 	changes, idle := u.file.changesIfIdle()
 	if !idle || changes != u.changes {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 
 	dir, err := u.transfers.disk.OpenDir(u.p.dir)
@@ -129,7 +119,7 @@ func (u *Upload) refuseIfChanged() error {
 		return err
 	}
 	if !slices.Equal(sidecars, u.sidecars) {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Commit durably writes the upload's marker to N.uploaded. The caller must have verified every
@@ -30,7 +31,7 @@ func (u *Upload) commit() error {
 	f := u.file
 	dir, err := u.transfers.disk.OpenDir(u.logLink.dir())
 	if errors.Is(err, unix.ESTALE) {
-		return refuse(ReasonGone)
+		return refuse(status.ReasonGone)
 	}
 	if err != nil {
 		return err
@@ -39,13 +40,13 @@ func (u *Upload) commit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Local || f.changes.Load() != u.changes {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	if u.p.isTieringOff() {
-		return refuse(ReasonTieringOff)
+		return refuse(status.ReasonTieringOff)
 	}
 	if !slices.Contains(f.links, u.logLink) {
-		return refuse(ReasonGone)
+		return refuse(status.ReasonGone)
 	}
 	name := backing.UploadedName(u.logLink.name)
 	// the marker of an earlier segment with this name; see addHoles

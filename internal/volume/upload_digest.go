@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // An upload of a segment with a running digest begins without reading the segment. If it adopts an
@@ -141,5 +142,5 @@ func (u *Upload) distrustDigest(why error) error {
 	if isFirst && u.file.changes.Load() == u.changes {
 		u.transfers.log.Info("an upload begins again, and verifies its segment first", "segment", u.logLink.name, "err", why)
 	}
-	return refuse(ReasonChanged)
+	return refuse(status.ReasonChanged)
 }

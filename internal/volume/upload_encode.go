@@ -6,17 +6,14 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/stall"
+	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// ReasonKey is why no segment is uploaded or evicted while the volume lacks its encryption key.
-const ReasonKey layout.Reason = "the encryption key is missing or wrong"
 
 // activeKey returns the key for new uploads, or nil if they are not encrypted. It fails with a
 // [*Refused] if the key is missing or wrong.
@@ -30,7 +27,7 @@ func activeKey(ctx context.Context, store *bucket.Bucket) (*codec.Key, error) {
 // refuseWithoutKey adds a [*Refused] to an error about a missing or wrong key.
 func refuseWithoutKey(err error) error {
 	if errors.Is(err, codec.ErrKey) {
-		return fmt.Errorf("%w: %w", refuse(ReasonKey), err)
+		return fmt.Errorf("%w: %w", refuse(status.ReasonKey), err)
 	}
 	return err
 }
@@ -64,7 +61,7 @@ func (p *Verified) Encode(ctx context.Context) error {
 func (u *Upload) refuseIfPlain(ctx context.Context) error {
 	key, err := activeKey(ctx, u.transfers.store)
 	if key != nil && u.content.Key == nil {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	return err
 }
@@ -76,7 +73,7 @@ func (u *Upload) encode(ctx context.Context) error {
 	case u.goodCopy.otherwise != nil:
 		return u.goodCopy.otherwise()
 	case u.share.closed:
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	case u.encoded != nil:
 		return nil
 	}
@@ -92,7 +89,7 @@ func (u *Upload) encode(ctx context.Context) error {
 	encoded, err := remote.Encode(ctx, u.transfers.store, u.Record, u.content)
 	resume()
 	if errors.Is(err, remote.ErrChanged) {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
 	if err != nil {
 		return err

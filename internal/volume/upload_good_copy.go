@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A segment that is damaged before its upload adopts the shared upload of a healthy replica. Its own
@@ -116,9 +117,9 @@ func (e *eviction) refuseIfStoreHasBetter(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != Uploaded || *f.rec != rec {
-		return refuse(ReasonChanged)
+		return refuse(status.ReasonChanged)
 	}
-	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byGoodCopy), refuse(ReasonChanged))
+	return cmp.Or(e.markers.endUpload("evict:tombstone", f, byGoodCopy), refuse(status.ReasonChanged))
 }
 
 // findGoodCopy returns the marker of a shared upload that has what the broker wrote to a segment, or

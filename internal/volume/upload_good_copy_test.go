@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -150,14 +151,14 @@ func TestGoodCopyByWrittenDigest(t *testing.T) {
 			}
 
 			damaged.damageWritten(15) // the leader epoch
-			damaged.wantRefused(damaged.upload("t-0", writtenStart), ReasonChanged)
+			damaged.wantRefused(damaged.upload("t-0", writtenStart), status.ReasonChanged)
 			damaged.do(damaged.upload("t-0", writtenStart))
 			healthy.do(healthy.upload("t-0", writtenStart))
 
 			damaged.reopen()
-			damaged.wantRefused(damaged.evict("t-0", writtenStart), ReasonChanged)
+			damaged.wantRefused(damaged.evict("t-0", writtenStart), status.ReasonChanged)
 			damaged.do(damaged.upload("t-0", writtenStart))
-			damaged.wantRefused(damaged.evict("t-0", writtenStart), ReasonDamaged) // its checksums are right
+			damaged.wantRefused(damaged.evict("t-0", writtenStart), status.ReasonDamaged) // its checksums are right
 			damaged.do(damaged.v.Transfers.EvictOnRequest(t.Context(), damaged.partition("t-0"), damaged.written()))
 			if got, want := damaged.written().Record, healthy.written().Record; got.UploadID != want.UploadID {
 				t.Errorf("the marker is %+v, want %+v", got, want)

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A sidecarStat has the attributes that show whether a sidecar file has changed since it was read.
@@ -49,7 +50,7 @@ func (tr *Transfers) statSidecar(dir int, stem, suffix string) (f sidecarStat, e
 		return f, false, err
 	}
 	if dirty {
-		return f, false, refuse(ReasonSidecar)
+		return f, false, refuse(status.ReasonSidecar)
 	}
 	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A partition is evicted in order, so one abnormal segment must not keep all later segments local.
@@ -41,7 +42,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end 
 	case err != nil:
 		return err
 	case n != size || u.file.changes.Load() != u.changes:
-		return refuse(ReasonWriting)
+		return refuse(status.ReasonWriting)
 	}
 
 	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
@@ -119,7 +120,7 @@ func (u *Upload) noteEmpty(s Segment) error {
 		u.p.segments.hasEmpty = true
 		u.p.markDirty()
 	})
-	return refuse(ReasonEmpty)
+	return refuse(status.ReasonEmpty)
 }
 
 // markSuspect records that the segment failed verification. It returns a [*Refused] if the broker
@@ -135,7 +136,7 @@ func (u *Upload) markSuspect(s Segment) error {
 func (u *Upload) refuseIfRepairable(s Segment) error {
 	bounds, err := u.transfers.table.Bounds()
 	if err != nil {
-		return refuse(ReasonBounds)
+		return refuse(status.ReasonBounds)
 	}
 	if reason := layout.IgnoreCompaction(bounds).Evictable(u.p.Name(), u.p.Created(), s.Next); reason != "" {
 		return refuse(reason)

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/digest"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Verification is the first step of an upload. It reads the segment, and computes its marker: the
@@ -51,13 +52,13 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	}()
 
 	if s.Active {
-		return nil, refuse(ReasonActive)
+		return nil, refuse(status.ReasonActive)
 	}
 	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
 	if p.InWAL(s) {
-		return nil, refuse(ReasonInWAL)
+		return nil, refuse(status.ReasonInWAL)
 	}
 	u.broker = tr.table.Broker()
 
@@ -78,7 +79,7 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	}
 	changes, idle := s.File.changesIfIdle()
 	if !idle {
-		return nil, refuse(ReasonWriting)
+		return nil, refuse(status.ReasonWriting)
 	}
 	u.changes = changes
 
@@ -114,7 +115,7 @@ func (u *Upload) refusalReason() layout.Reason {
 		return reason
 	}
 	if u.file.State() != Local {
-		return ReasonUploaded
+		return status.ReasonUploaded
 	}
 
 	// Check the segment table after the state. Unlink returns an uploaded file to the state Local,
@@ -184,7 +185,7 @@ func (u *Upload) checkMarkerPath(dir int) error {
 	case errors.Is(err, unix.ENOENT):
 		return nil
 	case err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR:
-		return refuse(ReasonMarkerPath)
+		return refuse(status.ReasonMarkerPath)
 	}
 	return err
 }
@@ -233,7 +234,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	case errors.Is(err, unix.EIO):
 		return u.needCopy(func() error { return err })
 	case u.file.changes.Load() != u.changes:
-		return refuse(ReasonWriting)
+		return refuse(status.ReasonWriting)
 	case err != nil:
 		return u.prepareUnverified(ctx, fd, size, s.Next-1, err)
 	case u.differsFromWritten(fd, size, hasher.Digest()):
@@ -289,13 +290,13 @@ func (u *Upload) sealedSize(fd int) (int64, error) {
 		return 0, linux.PathError("stat", u.logLink.name, err)
 	}
 	if st.Size > maxObject {
-		return 0, refuse(ReasonTooLarge)
+		return 0, refuse(status.ReasonTooLarge)
 	}
 
 	// A modification time in the future is no recent write, and must not delay the upload.
 	age := time.Since(time.Unix(st.Mtim.Unix()))
 	if age >= 0 && age < u.broker.QuietTime() {
-		return 0, refuse(ReasonWriting)
+		return 0, refuse(status.ReasonWriting)
 	}
 	return st.Size, nil
 }

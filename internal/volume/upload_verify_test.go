@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // makeDirty writes to a file through the volume and does not close it.
@@ -51,7 +52,7 @@ func testDeletedSegmentIsNotUploaded(t *testing.T) {
 	w.do(err)
 	defer open.Close()
 	w.do(w.delete(w.dir("t-0"), listed.Name()))
-	w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonGone)
+	w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), status.ReasonGone)
 	if objects, tombstones := w.logObjects(), w.v.Deletions.Pending(); len(objects) != 1 || len(tombstones) != 1 {
 		t.Errorf("one upload left the objects %v and %d tombstones", objects, len(tombstones))
 	}
@@ -70,20 +71,20 @@ func TestVerificationIsChecked(t *testing.T) {
 		{"the one behind is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[1])) }, ""},
 		{"it is written", func(w *world) {
 			w.do(w.mutate(w.dir("t-0"), log(w), Mutation{Kind: Write}, overwrite(0, nil)))
-		}, ReasonChanged},
-		{"it is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[0])) }, ReasonUploaded},
-		{"the index is being written", func(w *world) { w.makeDirty(index(w)) }, ReasonSidecar},
+		}, status.ReasonChanged},
+		{"it is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[0])) }, status.ReasonUploaded},
+		{"the index is being written", func(w *world) { w.makeDirty(index(w)) }, status.ReasonSidecar},
 		{"the index is replaced", func(w *world) {
 			path := filepath.Join(w.path, "t-0", index(w))
 			b, err := os.ReadFile(path)
 			w.do(err)
 			w.do(os.WriteFile(path+".new", b, 0o644))
 			w.do(os.Rename(path+".new", path))
-		}, ReasonChanged},
-		{"the index goes", func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", index(w)))) }, ReasonChanged},
+		}, status.ReasonChanged},
+		{"the index goes", func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", index(w)))) }, status.ReasonChanged},
 		{"another file comes", func(w *world) {
 			w.write("t-0/"+segment.FormatBaseOffset(w.starts[0])+".timeindex", make([]byte, 12))
-		}, ReasonChanged},
+		}, status.ReasonChanged},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
 			w := newWorld(t, 3)
@@ -114,7 +115,7 @@ func TestSegmentIsNotUploadedWithAnOutdatedEnd(t *testing.T) {
 		listed := w.segment("t-0", w.starts[0])
 		for _, later := range w.starts[1:] {
 			w.do(w.v.Namespace.Unlink(w.dir("t-0"), w.segment("t-0", later).Name()))
-			w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonChanged)
+			w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), status.ReasonChanged)
 		}
 		if objects := w.logObjects(); len(objects) != 0 {
 			t.Errorf("the store has %v", objects)

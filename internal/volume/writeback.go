@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // With the kernel's write-back cache, a backing file may lack the broker's latest writes, at its
@@ -27,9 +27,6 @@ import (
 // An fsync counts from the arrival of its request. By then the kernel has sent everything that was
 // written before the call, and it blocks write(2) on the file until the fsync ends. The flush at a
 // close gives no such guarantee about other writers.
-
-// ReasonDirtyPages means that a segment waits because the kernel may have dirty pages of it.
-const ReasonDirtyPages layout.Reason = "the kernel may hold unwritten pages of it"
 
 const (
 	// flushTimeout is the timeout of Options.Flush.
@@ -164,7 +161,7 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, nee
 		return nil
 	}
 	if !w.canFlush(f) {
-		return refuse(ReasonDirtyPages)
+		return refuse(status.ReasonDirtyPages)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -184,7 +181,7 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, nee
 	}
 	backoff := f.ensureRare().flush.failed(time.Now())
 	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", backoff, "err", err)
-	return refuse(ReasonDirtyPages)
+	return refuse(status.ReasonDirtyPages)
 }
 
 // flushBackoff delays the next flush of a file after a failure.
@@ -233,7 +230,7 @@ func (w *writeback) mayBeDirty(f *File) bool { return w.enabled && f.Writable() 
 // all that was written until now. It fails with a [*Refused] if dirty pages may remain.
 func (w *writeback) drain(ctx context.Context, f *File, fd int, path string) error {
 	if invalidate := w.invalidateAttrs.Load(); invalidate != nil && *invalidate != nil && !(*invalidate)(f.handle) {
-		return refuse(ReasonDirtyPages)
+		return refuse(status.ReasonDirtyPages)
 	}
 	now := w.clock.next()
 	return w.flush(ctx, f, fd, path, func() bool { return f.mayHaveDirtyPages(now) })

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // writebackWorld is a world with the write-back cache enabled. Its broker has a segment open, and has
@@ -99,8 +100,8 @@ func testTailInDirtyPages(t *testing.T) {
 	}
 
 	b = newWritebackWorld(t, true)
-	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
-	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
+	b.wantRefused(b.upload("t-0", 0), status.ReasonDirtyPages)
+	b.wantRefused(b.upload("t-0", 0), status.ReasonDirtyPages)
 	if len(b.flushes) != 1 {
 		t.Errorf("the kernel was asked for %v at once", b.flushes)
 	}
@@ -127,7 +128,7 @@ func TestFlushThatComesToNothing(t *testing.T) { bubble(t, testFlushThatComesToN
 func testFlushThatComesToNothing(t *testing.T) {
 	b := newWritebackWorld(t, true)
 	b.flush = func(context.Context, string, uint64) error { return b.send(false) }
-	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
+	b.wantRefused(b.upload("t-0", 0), status.ReasonDirtyPages)
 	ctx, cancel := context.WithCancel(t.Context())
 	b.flush = func(ctx context.Context, _ string, _ uint64) error {
 		cancel()
@@ -142,7 +143,7 @@ func testFlushThatComesToNothing(t *testing.T) {
 	b.tune = func(o *Options) { o.Writeback = true }
 	b.takeOver(nil)
 	b.o.rebuilt()
-	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
+	b.wantRefused(b.upload("t-0", 0), status.ReasonDirtyPages)
 }
 
 // TestSent checks which events show that the kernel has no dirty pages of a segment.
@@ -179,7 +180,7 @@ func TestSent(t *testing.T) {
 			c.do(b)
 			b.write("t-0/"+first(b.world), firstLog(b.world))
 			if err := b.upload("t-0", 0); !c.sent {
-				b.wantRefused(err, ReasonDirtyPages)
+				b.wantRefused(err, status.ReasonDirtyPages)
 			} else if err != nil {
 				t.Fatal(err)
 			}
@@ -206,8 +207,8 @@ func testSentBeforeAStartup(t *testing.T) {
 	o.rebuilt()
 	o2.rebuilt()
 	w.do(w.v.Owner.Check(t.Context()))
-	w.wantRefused(w.upload("t-0", w.starts[1]), ReasonDirtyPages)
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
+	w.wantRefused(w.upload("t-0", w.starts[1]), status.ReasonDirtyPages)
+	w.wantRefused(w.evict("t-0", w.starts[0]), status.ReasonDirtyPages)
 	o2.f.Closed(true)
 	w.do(w.upload("t-0", w.starts[1]))
 	w.takeOver(nil)
@@ -249,7 +250,7 @@ func testSentSidecar(t *testing.T) {
 	w.takeOver(nil)
 	o.f = w.v.Table.FileOf(o.h)
 	o.f.Reopened(true)
-	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSidecar)
+	w.wantRefused(w.upload("t-0", w.starts[0]), status.ReasonSidecar)
 	o.f.Closed(true)
 	w.do(w.upload("t-0", w.starts[0]))
 }

@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/upload"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -32,15 +30,15 @@ const (
 // uploadWaits is in order of precedence. A segment is "not uploaded yet" also if it waits behind
 // one that has another reason.
 var uploadWaits = []uploadWait{
-	{upload.ReasonFailing, "uploads fail repeatedly", seeFailures},
-	{upload.ReasonElsewhere, "they wait for another replica, which has claimed their upload", seeOtherReplicas},
-	{upload.ReasonStaggered, "they wait for another replica's upload", seeOtherReplicas},
-	{reason: volume.ReasonTooLarge},
-	{reason: volume.ReasonKey},
-	{reason: volume.ReasonMarkerPath},
-	{volume.ReasonSidecar, "their index files keep changing", "find the process that writes to the index files of sealed segments"},
-	{volume.ReasonWriting, "they keep changing", "find the process that writes to sealed segments"},
-	{volume.ReasonNotYet, "no limit has lasted for a minute, so failed requests probably interrupt the uploads", seeFailures},
+	{status.ReasonFailing, "uploads fail repeatedly", seeFailures},
+	{status.ReasonElsewhere, "they wait for another replica, which has claimed their upload", seeOtherReplicas},
+	{status.ReasonStaggered, "they wait for another replica's upload", seeOtherReplicas},
+	{reason: status.ReasonTooLarge},
+	{reason: status.ReasonKey},
+	{reason: status.ReasonMarkerPath},
+	{status.ReasonSidecar, "their index files keep changing", "find the process that writes to the index files of sealed segments"},
+	{status.ReasonWriting, "they keep changing", "find the process that writes to sealed segments"},
+	{status.ReasonNotYet, "no limit has lasted for a minute, so failed requests probably interrupt the uploads", seeFailures},
 }
 
 // longWait returns what segments have been waiting for since more than usualWait.
@@ -57,12 +55,12 @@ func (m mount) longWait() (_ uploadWait, found bool) {
 func (m mount) backlogGrows() bool {
 	_, waitsLong := m.longWait()
 	isSlower := m.UploadThroughput != nil && m.UploadThroughput.Upload < m.UploadThroughput.Ingest
-	return flow.Trend(m.UploadTrend) == flow.Growing && (waitsLong || isSlower)
+	return status.Trend(m.UploadTrend) == status.TrendGrowing && (waitsLong || isSlower)
 }
 
 // backlogStays reports whether the backlog of uploads is old, and neither grows nor shrinks.
 func (m mount) backlogStays() bool {
-	return flow.Trend(m.UploadTrend) == flow.Steady && m.lasts(m.WaitingSince[string(volume.ReasonNotYet)], behindAfter)
+	return status.Trend(m.UploadTrend) == status.TrendSteady && m.lasts(m.WaitingSince[status.ReasonNotYet], behindAfter)
 }
 
 func uploadsBehind(m mount) finding {
@@ -87,7 +85,7 @@ func uploadsBehind(m mount) finding {
 	}
 	f := finding{
 		problem: fmt.Sprintf("uploads %s: %s are still only on this disk", state, size(m.UploadLagBytes)),
-		since:   m.WaitingSince[string(volume.ReasonNotYet)],
+		since:   m.WaitingSince[status.ReasonNotYet],
 	}
 	if t != nil {
 		return m.withThroughput(f, t)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // checkpointAfter is how long a sealed segment may wait for the broker's checkpoints before that is
@@ -106,7 +106,7 @@ func highWatermark(m mount) finding {
 }
 
 func checkpointsUnreadable(m mount) finding {
-	since := m.WaitingSince[string(volume.ReasonBounds)]
+	since := m.WaitingSince[status.ReasonBounds]
 	if !m.lasts(since, checkpointAfter) {
 		return finding{}
 	}
@@ -117,7 +117,7 @@ func checkpointsUnreadable(m mount) finding {
 }
 
 func partitionFile(m mount) finding {
-	bytes := m.NotEvictableBytes[string(volume.ReasonHiddenFile)]
+	bytes := m.NotEvictableBytes[status.ReasonHiddenFile]
 	if bytes == 0 {
 		return finding{}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload/redundancy"
 )
 
 // namedItems is how many partitions or volumes a problem names. The JSON status lists all of them.
@@ -64,15 +63,15 @@ func (m mount) divergenceCause(d status.Diverged) string {
 	why := "retention emptied the partition, or a follower was down or not seeded after DeleteRecords, " +
 		"a change of segment.ms or segment.bytes, or (before Kafka 3.9) a roll by time"
 	subject := "the replicas differ"
-	switch cause := redundancy.Cause(d.Cause); {
-	case cause == redundancy.Jitter:
+	switch cause := status.Cause(d.Cause); {
+	case cause == status.CauseJitter:
 		subject = "every replica differs"
 		why = "segment.jitter.ms is set, " + why
-	case cause == redundancy.Replica && d.Volume == m.VolumeName:
+	case cause == status.CauseReplica && d.Volume == m.VolumeName:
 		subject = "this broker's replica differs"
-	case cause == redundancy.Replica && d.Volume != "":
+	case cause == status.CauseReplica && d.Volume != "":
 		subject = "the replica on volume " + d.Volume + " differs"
-	case cause == redundancy.Replica:
+	case cause == status.CauseReplica:
 		subject = "another broker's replica differs"
 	}
 	if m.Layout != string(layout.Kafka) {

@@ -7,9 +7,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // referToCauses replaces the fix of each problem that follows from another one. A problem that
@@ -82,7 +80,7 @@ func (m mount) evictionWouldSuffice() bool {
 	after := m.Disk
 	after.Used -= m.freeable()
 	for _, why := range []layout.Reason{
-		volume.ReasonNotYet, volume.ReasonFloor, volume.ReasonKey, volume.ReasonUnreachable, upload.ReasonFailing, upload.ReasonAtRisk,
+		status.ReasonNotYet, status.ReasonFloor, status.ReasonKey, status.ReasonUnreachable, status.ReasonFailing, status.ReasonAtRisk,
 	} {
 		after.Used -= m.NotEvictableBytes[string(why)]
 	}

@@ -5,9 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // freeable returns the number of bytes that `tierfs evict --all` can free now.
@@ -129,40 +127,40 @@ func compactedEvicted(m mount) finding {
 
 // whyKept explains the reasons for which segments stay local.
 var whyKept = map[string]string{
-	string(volume.ReasonActive):      "are being written",
-	string(volume.ReasonNotYet):      "are not uploaded yet",
-	string(volume.ReasonUnreachable): "can be evicted when the store is reachable again",
-	string(layout.RecoveryPoint):     "wait for the broker's next checkpoint",
-	string(layout.HighWatermark):     "wait for a lagging replica",
-	string(layout.Compaction):        "belong to compacted topics, which stay local",
-	string(layout.InternalTopic):     "belong to the broker's internal topics, which stay local",
-	"tiered storage is off":          "belong to topics with tiered_storage = false",
-	string(volume.ReasonTieringOff):  "belong to topics whose tiering was turned off",
-	string(volume.ReasonArchived):    "have objects in an archive storage class",
-	string(volume.ReasonKey):         "wait for the encryption key",
-	string(upload.ReasonAtRisk):      "stay local because their copy in the store is at risk",
-	string(volume.ReasonUnverified):  "are damaged",
-	string(volume.ReasonHiddenFile):  "have lost their .tierfs-partition",
-	string(volume.ReasonBounds):      "wait until the broker's checkpoints can be read",
-	string(volume.ReasonTooLarge):    "exceed the store's maximum object size",
-	string(volume.ReasonFloor):       "follow a segment that is not uploaded yet",
-	"upload fails":                   "cannot be uploaded",
-	string(volume.ReasonQuarantine):  "are quarantined",
-	string(layout.Future):            "are being moved between log directories",
-	string(volume.ReasonDirtyPages):  "may have dirty pages that the kernel has not written back yet",
-	string(layout.Deleted):           "are about to be deleted by the broker",
-	string(volume.ReasonLinked):      "have more than one hard link",
-	string(volume.ReasonLost):        "have lost their objects and will be uploaded again",
-	string(volume.ReasonChanged):     "have changed since their upload and will be uploaded again",
-	string(volume.ReasonHiddenName):  "are in directories whose names older versions of tierfs hide",
-	string(layout.Stray):             "belong to stray replicas, which the cluster does not know",
-	string(layout.Fenced):            "belong to damaged partitions that the broker has fenced",
-	string(volume.ReasonWriting):     "are being written",
-	string(volume.ReasonStartFile):   "have an index that is missing or does not match",
-	string(volume.ReasonSidecar):     "have an index that is being written",
-	string(volume.ReasonMarkerPath):  "have a directory in the place of their marker file",
-	string(layout.Gap):               "have a gap in their offsets",
-	string(layout.Overlap):           "overlap with the next segment",
+	status.ReasonActive:          "are being written",
+	status.ReasonNotYet:          "are not uploaded yet",
+	status.ReasonUnreachable:     "can be evicted when the store is reachable again",
+	string(layout.RecoveryPoint): "wait for the broker's next checkpoint",
+	string(layout.HighWatermark): "wait for a lagging replica",
+	string(layout.Compaction):    "belong to compacted topics, which stay local",
+	string(layout.InternalTopic): "belong to the broker's internal topics, which stay local",
+	"tiered storage is off":      "belong to topics with tiered_storage = false",
+	status.ReasonTieringOff:      "belong to topics whose tiering was turned off",
+	status.ReasonArchived:        "have objects in an archive storage class",
+	status.ReasonKey:             "wait for the encryption key",
+	status.ReasonAtRisk:          "stay local because their copy in the store is at risk",
+	status.ReasonUnverified:      "are damaged",
+	status.ReasonHiddenFile:      "have lost their .tierfs-partition",
+	status.ReasonBounds:          "wait until the broker's checkpoints can be read",
+	status.ReasonTooLarge:        "exceed the store's maximum object size",
+	status.ReasonFloor:           "follow a segment that is not uploaded yet",
+	"upload fails":               "cannot be uploaded",
+	status.ReasonQuarantine:      "are quarantined",
+	string(layout.Future):        "are being moved between log directories",
+	status.ReasonDirtyPages:      "may have dirty pages that the kernel has not written back yet",
+	string(layout.Deleted):       "are about to be deleted by the broker",
+	status.ReasonLinked:          "have more than one hard link",
+	status.ReasonLost:            "have lost their objects and will be uploaded again",
+	status.ReasonChanged:         "have changed since their upload and will be uploaded again",
+	status.ReasonHiddenName:      "are in directories whose names older versions of tierfs hide",
+	string(layout.Stray):         "belong to stray replicas, which the cluster does not know",
+	string(layout.Fenced):        "belong to damaged partitions that the broker has fenced",
+	status.ReasonWriting:         "are being written",
+	status.ReasonStartFile:       "have an index that is missing or does not match",
+	status.ReasonSidecar:         "have an index that is being written",
+	status.ReasonMarkerPath:      "have a directory in the place of their marker file",
+	string(layout.Gap):           "have a gap in their offsets",
+	string(layout.Overlap):       "overlap with the next segment",
 }
 
 // alsoBecause describes the largest group of segments that cannot be evicted, or returns "" if no
@@ -186,7 +184,7 @@ func (m mount) alsoBecause() string {
 	switch {
 	case !ok:
 		text = "stay local: " + most.why
-	case most.why == string(volume.ReasonActive):
+	case most.why == status.ReasonActive:
 		text += ": " + LastSegments(m.Layout, m.RollAdvice)
 	}
 	return fmt.Sprintf(" (%s of segments %s)", size(most.bytes), text)

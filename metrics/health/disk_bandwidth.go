@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // fullSoon is the time until a full disk below which a growing backlog is reported at once, instead
@@ -16,7 +15,9 @@ const uploadsFirst = "uploads no longer yield the disk to the broker, which may 
 
 func uploadsGoFirst(s *status.Status) bool { return s.Disk.UploadsFirst && s.UploadsRunning > 0 }
 
-func waitsForDisk(t *status.Throughput) bool { return t != nil && flow.Limit(t.Limit) == flow.Disk }
+func waitsForDisk(t *status.Throughput) bool {
+	return t != nil && status.Limit(t.Limit) == status.LimitDisk
+}
 
 // diskTooSlow finds a backlog that waits for a saturated disk, and does not go away.
 func diskTooSlow(m mount) finding {

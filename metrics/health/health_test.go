@@ -11,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload/flow"
 )
 
 var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
@@ -342,7 +341,7 @@ func TestQuoted(t *testing.T) {
 
 func TestAdviceForTimeLimit(t *testing.T) {
 	s := healthyStatus()
-	s.UploadStalled, s.UploadStalledWhy = true, flow.ErrTimeLimit.Error()
+	s.UploadStalled, s.UploadStalledWhy = true, status.CutAtTimeLimit
 	if got := Problems(s, now); len(got) != 1 || !regexp.MustCompile("proxy.*busy disk").MatchString(got[0].Fix) {
 		t.Errorf("got %+v", got)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload/flow"
 )
 
 const (
@@ -143,7 +142,7 @@ func uploadsFail(m mount) finding {
 	if is, found := encryptionCause(m.UploadStalledWhy); found {
 		fix = is.fix
 	}
-	if strings.Contains(m.UploadStalledWhy, flow.ErrTimeLimit.Error()) {
+	if strings.Contains(m.UploadStalledWhy, status.CutAtTimeLimit) {
 		fix = "raise the time limit of the proxy in front of the store, or upload.bandwidth if that is set, or use smaller segments; " +
 			"a busy disk also slows uploads down, so check its load"
 	}

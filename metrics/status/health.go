@@ -125,3 +125,15 @@ type SilentVolume struct {
 	PinnedBytes int64     `json:"pinned_bytes"`
 	Counted     time.Time `json:"counted,omitzero"`
 }
+
+// Cause is the likely reason why segment boundaries have diverged.
+type Cause string
+
+const (
+	// CauseJitter means that three or more replicas each roll at their own offsets.
+	CauseJitter Cause = "jitter"
+	// CauseReplica means that one replica differs from the others, which agree.
+	CauseReplica Cause = "replica"
+	// CauseUnknown means that no majority exists, as with two replicas.
+	CauseUnknown Cause = "unknown"
+)

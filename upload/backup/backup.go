@@ -26,7 +26,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/clock"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Options configure the backup of one volume.
@@ -198,7 +198,7 @@ func (b *Backup) Run(ctx context.Context) {
 			due, regular = r.due, true
 		}
 		if time.Until(due) > 0 || !r.stored {
-			b.meter.setLimit(flow.None)
+			b.meter.setLimit(status.NoLimit)
 		}
 	}
 }

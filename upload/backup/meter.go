@@ -3,6 +3,7 @@ package backup
 import (
 	"sync"
 
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
 )
 
@@ -11,14 +12,14 @@ import (
 // of the records that were read last.
 type meter struct {
 	mu         sync.Mutex         // guards the fields below
-	limit      flow.Limit         // what the rounds wait for; none while the backup is idle
+	limit      status.Limit       // what the rounds wait for; none while the backup is idle
 	recordSize map[string]float64 // by partition of the last round; 0 if none of its records was read
 	anySize    float64            // replaces an unknown record size
 	watermarks map[string]uint64  // of the previous sample
 	written    int64
 }
 
-func (m *meter) setLimit(limit flow.Limit) {
+func (m *meter) setLimit(limit status.Limit) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.limit = limit

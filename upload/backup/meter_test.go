@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
 	"github.com/tierfs/tierfs/upload/flow"
 )
@@ -29,15 +30,15 @@ func TestFlow(t *testing.T) {
 			synctest.Wait()
 			return n.Flow()
 		}
-		if s := afterMinute(100); s.Limit != flow.None {
+		if s := afterMinute(100); s.Limit != status.NoLimit {
 			t.Errorf("under a light load: %+v", s)
 		}
 		from, to := afterMinute(10_000), afterMinute(10_000)
-		if ingest := (to.Written - from.Written) / 60; to.Limit != flow.Concurrency || ingest < 10_000 || ingest > 10_500 {
+		if ingest := (to.Written - from.Written) / 60; to.Limit != status.LimitConcurrency || ingest < 10_000 || ingest > 10_500 {
 			t.Errorf("under an overload: %+v, and then %+v", from, to)
 		}
 		time.Sleep(10 * time.Minute)
-		if s := n.Flow(); s.Limit != flow.None {
+		if s := n.Flow(); s.Limit != status.NoLimit {
 			t.Errorf("after the overload: %+v", s)
 		}
 	})

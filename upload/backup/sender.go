@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/bucket/tail"
-	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // sender uploads packs in parallel, while the round reads the records for the next one. Only the
@@ -39,7 +39,7 @@ func (s *sender) send(ctx context.Context, p *tail.Pack, files []File) {
 	s.state.nextPack++
 	u := &packUpload{id: p.ID, files: files}
 	s.uploads = append(s.uploads, u)
-	s.meter.setLimit(flow.Concurrency)
+	s.meter.setLimit(status.LimitConcurrency)
 	s.group.Go(func() error {
 		defer u.done.Store(true)
 		if s.failed.Load() {
@@ -54,7 +54,7 @@ func (s *sender) send(ctx context.Context, p *tail.Pack, files []File) {
 		}
 		return u.err
 	})
-	s.meter.setLimit(flow.DiskOrCPU) // the round reads on
+	s.meter.setLimit(status.LimitDiskOrCPU) // the round reads on
 	s.closeSent()
 }
 
@@ -80,9 +80,9 @@ func closeAll(files []File) {
 func (s *sender) wait() error {
 	switch n := len(s.uploads); {
 	case n >= s.opt.Concurrency():
-		s.meter.setLimit(flow.Concurrency)
+		s.meter.setLimit(status.LimitConcurrency)
 	case n > 0:
-		s.meter.setLimit(flow.Link)
+		s.meter.setLimit(status.LimitLink)
 	}
 	err := s.group.Wait()
 	s.closeSent()

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -137,7 +138,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		}
 		// These checks come last. The files may have been those of a directory that has taken the
 		// name, or what remains of a replica that counts as removed.
-		if p.Path() == l.Name && p.Reason() != volume.ReasonRemovedManually {
+		if p.Path() == l.Name && p.Reason() != status.ReasonRemovedManually {
 			logs = append(logs, l)
 		}
 	}
@@ -161,8 +162,8 @@ func (t *Tiered) addUnstored(logs []Log) []Log {
 
 // addSegments completes a log from its partition's segments.
 func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
-	if p.Reason() == volume.ReasonHiddenFile {
-		return errors.New(string(volume.ReasonHiddenFile))
+	if p.Reason() == status.ReasonHiddenFile {
+		return errors.New(status.ReasonHiddenFile)
 	}
 	all, incomplete := p.SegmentsInSwap()
 	if len(all) == 0 {
@@ -217,7 +218,7 @@ func unverified(all []volume.Segment, compacted bool) (ranges []Range) {
 		switch {
 		case volume.IsKept(s.File): // the operator has given up the original records
 			continue
-		case s.Anomaly() == volume.ReasonUnverified:
+		case s.Anomaly() == status.ReasonUnverified:
 		case compacted:
 			continue
 		case s.Empty:

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Checkpointed implements [Points.Checkpointed].
@@ -86,7 +87,7 @@ func isAmong(p layout.Partition, arriving []layout.Partition) bool {
 // last one stays for good. p is the partition at the path, or nil.
 func (t *Tiered) isOutdated(c layout.Checkpoint, name layout.Partition, p *volume.Partition) bool {
 	if p != nil {
-		return p.Reason() == volume.ReasonRemovedManually || !c.Reaches(name, p.Created(), 1)
+		return p.Reason() == status.ReasonRemovedManually || !c.Reaches(name, p.Created(), 1)
 	}
 
 	var st unix.Stat_t
@@ -96,7 +97,7 @@ func (t *Tiered) isOutdated(c layout.Checkpoint, name layout.Partition, p *volum
 
 // isOff reports whether a rule excludes a topic from the backup. p is its partition, or nil.
 func (t *Tiered) isOff(topic string, p *volume.Partition) bool {
-	ended := p != nil && p.Reason() == volume.ReasonTieringOff
+	ended := p != nil && p.Reason() == status.ReasonTieringOff
 	return ended || (t.Off != nil && t.Off(topic))
 }
 

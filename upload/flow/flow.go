@@ -7,31 +7,17 @@ import (
 	"errors"
 	"slices"
 	"time"
-)
 
-// Limit is what keeps waiting data from being sent. The values appear in the status.
-type Limit string
-
-// These are the limits.
-const (
-	None            Limit = ""
-	Bandwidth       Limit = "upload.bandwidth"
-	Concurrency     Limit = "upload.concurrency"
-	PartitionWindow Limit = "partition-window"
-	Throttling      Limit = "store-throttling"
-	Link            Limit = "link"
-	DiskOrCPU       Limit = "disk-or-cpu"
-	Disk            Limit = "disk" // what the broker leaves of its bandwidth
-	Memory          Limit = "memory"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // ErrTimeLimit means that two requests for one upload were cut after the same time.
-var ErrTimeLimit = errors.New("requests are cut at a time limit")
+var ErrTimeLimit = errors.New(status.CutAtTimeLimit)
 
 // Sample is the state of a flow. Its numbers are bytes before compression. Only their differences
 // have a meaning, and only between consecutive samples that have a limit.
 type Sample struct {
-	Limit   Limit
+	Limit   status.Limit
 	Written int64 // by the broker
 	Due     int64 // the part of Written that is ready to be sent, or has been sent
 	Sent    int64 // including the progress of the requests in flight
@@ -47,10 +33,10 @@ type Sample struct {
 
 // Rates describe a flow that has been at a limit for a minute.
 type Rates struct {
-	Ingest, Upload int64 // bytes per second in that minute, or in up to ten for the limit Disk
-	Limit          Limit // the most frequent one
-	FallingBehind  bool  // the ingest exceeds the upload, and the backlog has grown
-	GrownInADay    bool  // the flow has been at a limit for a day, and its backlog has grown meanwhile
+	Ingest, Upload int64        // bytes per second in that minute, or in up to ten for the disk's limit
+	Limit          status.Limit // the most frequent one
+	FallingBehind  bool         // the ingest exceeds the upload, and the backlog has grown
+	GrownInADay    bool         // the flow has been at a limit for a day, and its backlog has grown meanwhile
 }
 
 const (
@@ -73,7 +59,7 @@ type timedSample struct {
 
 // Add records a sample. It returns false unless the flow has been at a limit for a minute.
 func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
-	if s.Limit == None {
+	if s.Limit == status.NoLimit {
 		*w = Window{}
 		return Rates{}, false
 	}
@@ -93,7 +79,7 @@ func (w *Window) Add(s Sample, now time.Time) (Rates, bool) {
 	if waitedForDisk(w.samples[recent:]) {
 		// A single minute may be spent on other I/O for one large segment, such as its spool.
 		from = w.limitedSince()
-		r = Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(max(s.Read-from.Read, s.Sent-from.Sent)), Limit: Disk}
+		r = Rates{Ingest: perSecond(s.Written - from.Written), Upload: perSecond(max(s.Read-from.Read, s.Sent-from.Sent)), Limit: status.LimitDisk}
 	}
 
 	r.FallingBehind = s.backlog() > oldest.backlog() && r.Ingest > r.Upload
@@ -134,8 +120,8 @@ func waitedForDisk(samples []timedSample) bool {
 	return 5*waited >= 4*len(samples)
 }
 
-func mostFrequent(samples []timedSample) (most Limit) {
-	counts := map[Limit]int{}
+func mostFrequent(samples []timedSample) (most status.Limit) {
+	counts := map[status.Limit]int{}
 	for _, s := range samples {
 		counts[s.Limit]++
 		if counts[s.Limit] >= counts[most] {

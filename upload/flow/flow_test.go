@@ -6,9 +6,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
-func sample(limit Limit, written, due, sent int64) Sample {
+func sample(limit status.Limit, written, due, sent int64) Sample {
 	return Sample{Limit: limit, Written: written, Due: due, Sent: sent}
 }
 
@@ -17,7 +19,7 @@ func TestWindow(t *testing.T) {
 	// steady has rates in MiB/s. Segments become due when they have 1 GiB.
 	steady := func(ingest, upload, second int64) Sample {
 		written := gib - mib + ingest*mib*second
-		return sample(Concurrency, written, written/gib*gib, upload*mib*second)
+		return sample(status.LimitConcurrency, written, written/gib*gib, upload*mib*second)
 	}
 	for name, c := range map[string]struct {
 		at       func(second int64) Sample
@@ -26,9 +28,9 @@ func TestWindow(t *testing.T) {
 		"overload":                  {func(s int64) Sample { return steady(500, 400, s) }, 60, 2000},
 		"overload with rare rolls":  {func(s int64) Sample { return steady(8, 4, s) }, 60, 2000},
 		"shrinking backlog":         {at: func(s int64) Sample { return steady(8, 10, s) }},
-		"only active segments grow": {at: func(s int64) Sample { return sample(Link, 20*s, 0, 10*s) }},
-		"many segments roll":        {at: func(s int64) Sample { return sample(Link, s, 100*s, 10*s) }},
-		"the ingest ends":           {func(s int64) Sample { return sample(Link, 20*min(s, 300), 20*min(s, 300), 10*s) }, 60, 330},
+		"only active segments grow": {at: func(s int64) Sample { return sample(status.LimitLink, 20*s, 0, 10*s) }},
+		"many segments roll":        {at: func(s int64) Sample { return sample(status.LimitLink, s, 100*s, 10*s) }},
+		"the ingest ends":           {func(s int64) Sample { return sample(status.LimitLink, 20*min(s, 300), 20*min(s, 300), 10*s) }, 60, 330},
 		"short bursts": {at: func(s int64) Sample {
 			if s%60 == 0 {
 				return Sample{}
@@ -50,11 +52,11 @@ func TestWindow(t *testing.T) {
 func TestRatesNameTheUsualLimit(t *testing.T) {
 	var w Window
 	var got Rates
-	for i, limit := range []Limit{Link, Link, Bandwidth, Bandwidth, Link, Bandwidth, DiskOrCPU} {
+	for i, limit := range []status.Limit{status.LimitLink, status.LimitLink, status.LimitBandwidth, status.LimitBandwidth, status.LimitLink, status.LimitBandwidth, status.LimitDiskOrCPU} {
 		s := int64(10 * i)
 		got, _ = w.Add(sample(limit, 30*s, 30*s, 20*s), time.Unix(s, 0))
 	}
-	if got != (Rates{Ingest: 30, Upload: 20, Limit: Bandwidth, FallingBehind: true}) {
+	if got != (Rates{Ingest: 30, Upload: 20, Limit: status.LimitBandwidth, FallingBehind: true}) {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -89,11 +91,11 @@ func TestSaturated(t *testing.T) {
 
 // The disk is the limit only if the reads hardly pause, whatever limits the PUTs between them.
 func TestDiskIsTheLimit(t *testing.T) {
-	for every, want := range map[int64]Rates{10: {Upload: 7, Limit: Disk}, 20: {Limit: Bandwidth}} {
+	for every, want := range map[int64]Rates{10: {Upload: 7, Limit: status.LimitDisk}, 20: {Limit: status.LimitBandwidth}} {
 		var w Window
 		var got Rates
 		for s := int64(0); s <= 60; s += 10 {
-			got, _ = w.Add(Sample{Limit: Bandwidth, WaitsForDisk: s%every == 0, Read: 7 * s}, time.Unix(s, 0))
+			got, _ = w.Add(Sample{Limit: status.LimitBandwidth, WaitsForDisk: s%every == 0, Read: 7 * s}, time.Unix(s, 0))
 		}
 		if got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -105,7 +107,7 @@ func TestDiskIsTheLimit(t *testing.T) {
 func TestGrownInADay(t *testing.T) {
 	for quiet, grows := range map[int64]bool{30: false, 48: true} {
 		var w Window
-		s := Sample{Limit: DiskOrCPU, Due: 1 << 40}
+		s := Sample{Limit: status.LimitDiskOrCPU, Due: 1 << 40}
 		for minute := range int64(3 * 24 * 60) {
 			ingest := quiet
 			if minute/60%24 < 8 {

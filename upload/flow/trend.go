@@ -3,20 +3,11 @@ package flow
 import (
 	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// Trend is how a backlog has developed in the last hour. The values appear in the status.
-type Trend string
-
-// These are the trends.
-const (
-	Brief     Trend = "" // the backlog is less than an hour old
-	Growing   Trend = "growing"
-	Steady    Trend = "steady"
-	Shrinking Trend = "shrinking"
-)
-
-// backlogSpan is the time over which a [Trend] is judged.
+// backlogSpan is the time over which a [status.Trend] is judged.
 const backlogSpan = time.Hour
 
 // Backlog has the sizes of a backlog since it was last empty, for at most an hour. Unlike a [Window],
@@ -28,10 +19,10 @@ type Backlog struct {
 }
 
 // Add records the backlog's size. It must be called at regular times.
-func (b *Backlog) Add(size int64, now time.Time) Trend {
+func (b *Backlog) Add(size int64, now time.Time) status.Trend {
 	if size == 0 {
 		*b = Backlog{}
-		return Brief
+		return status.TrendBrief
 	}
 	if b.since.IsZero() {
 		b.since = now
@@ -44,18 +35,18 @@ func (b *Backlog) Add(size int64, now time.Time) Trend {
 
 	third := len(b.sizes) / 3
 	if now.Sub(b.since) < backlogSpan || third == 0 {
-		return Brief
+		return status.TrendBrief
 	}
 
 	// Each roll raises the backlog and each upload lowers it, so only its minima are comparable.
 	early, middle, late := slices.Min(b.sizes[:third]), slices.Min(b.sizes[third:2*third]), slices.Min(b.sizes[2*third:])
 	switch {
 	case late < early || b.hasTurned(now):
-		return Shrinking
+		return status.TrendShrinking
 	case early <= middle && middle <= late && early < late:
-		return Growing
+		return status.TrendGrowing
 	}
-	return Steady
+	return status.TrendSteady
 }
 
 // hasTurned reports whether the backlog has been much further below its peak for a minute than in the

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // A partition has diverged if at least minMisaligned uploads, with at least minExcess bytes per byte
@@ -55,8 +56,8 @@ func partitionPrefix(key string) string { return path.Dir(path.Dir(key)) + "/" }
 // measurement is the result for one partition.
 type measurement struct {
 	logBytes, storedBytes int64
-	cause                 Cause  // empty if the boundaries have not diverged
-	outlier               string // see [status.Diverged.Volume]
+	cause                 status.Cause // empty if the boundaries have not diverged
+	outlier               string       // see [status.Diverged.Volume]
 }
 
 func (m measurement) ratio() float64 {
@@ -136,7 +137,7 @@ func (mt meter) measure(ctx context.Context, partition string, own window) (meas
 	switch {
 	case other:
 		m.outlier = newestOf(misaligned).volume
-	case m.cause == Replica:
+	case m.cause == status.CauseReplica:
 		m.outlier = mt.volume
 	}
 	return m, nil
@@ -253,7 +254,7 @@ func sameLog(ctx context.Context, heads *lastHead, other, ours upload) (bool, er
 
 // diagnose derives the likely cause from how many replicas use the uploads on either side. other
 // is set if the cause is one replica of another volume.
-func diagnose(ours map[uint64]upload, misaligned []upload) (cause Cause, other bool) {
+func diagnose(ours map[uint64]upload, misaligned []upload) (cause status.Cause, other bool) {
 	var (
 		ownRefs, otherRefs   int
 		ownBytes, otherBytes int64
@@ -272,11 +273,11 @@ func diagnose(ours map[uint64]upload, misaligned []upload) (cause Cause, other b
 	}
 	switch {
 	case ownRefs <= 1 && otherRefs > 1:
-		return Replica, false
+		return status.CauseReplica, false
 	case ownRefs > 1 && otherRefs == 1:
-		return Replica, true
+		return status.CauseReplica, true
 	case otherRefs == 1 && 2*otherBytes >= 3*ownBytes: // closer to two other copies than to one
-		return Jitter, false
+		return status.CauseJitter, false
 	}
-	return Unknown, false
+	return status.CauseUnknown, false
 }

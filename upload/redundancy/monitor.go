@@ -34,18 +34,6 @@ const (
 	maxSegments = 128
 )
 
-// Cause is the likely reason why segment boundaries have diverged.
-type Cause string
-
-const (
-	// Jitter means that three or more replicas each roll at their own offsets.
-	Jitter Cause = "jitter"
-	// Replica means that one replica differs from the others, which agree.
-	Replica Cause = "replica"
-	// Unknown means that no majority exists, as with two replicas.
-	Unknown Cause = "unknown"
-)
-
 // Report is the result of the latest measurement of each partition.
 type Report struct {
 	// Ratio is the bytes stored per byte of recent shared segments, or 0 if none were measured.

@@ -12,9 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Eviction is one run of `tierfs evict`.
@@ -44,25 +43,25 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 func evictionError(result admin.EvictResult) error {
 	for _, s := range result.Stayed {
 		switch layout.Reason(s.Reason) {
-		case volume.ReasonDamaged:
+		case status.ReasonDamaged:
 			return fmt.Errorf("not all damaged segments were repaired: %s; correct that, and run the command again", cmp.Or(result.Cause, "they keep changing"))
-		case volume.ReasonBrokerMustStop:
+		case status.ReasonBrokerMustStop:
 			return errors.New("not all damaged segments were repaired: the running broker would not use the repaired files; stop the broker, and run the command again")
-		case volume.ReasonDisputed:
+		case status.ReasonDisputed:
 			return errors.New("not all damaged segments were repaired: the broker may have made these changes; `tierfs status` names " +
 				"the files for `tierfs check --repair --from STORE DIR` with --keep-object or --keep-local")
-		case volume.ReasonRemovedAtEnd:
+		case status.ReasonRemovedAtEnd:
 			return errors.New("not all damaged segments were repaired: some were removed from an end of their log; `tierfs status` has the fix")
 		}
 	}
 
-	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, volume.ReasonUnreachable}
+	failures := []layout.Reason{status.ReasonFailing, status.ReasonEvictionFailed, status.ReasonUnreachable}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
 			return fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", cmp.Or(result.Cause, health.ReasonLabel(s.Reason)))
 		}
 	}
-	problems := []layout.Reason{volume.ReasonBounds, volume.ReasonHiddenFile, volume.ReasonKey, upload.ReasonAtRisk, upload.ReasonInDoubt}
+	problems := []layout.Reason{status.ReasonBounds, status.ReasonHiddenFile, status.ReasonKey, status.ReasonAtRisk, status.ReasonInDoubt}
 	for _, s := range result.Stayed {
 		if slices.Contains(problems, layout.Reason(s.Reason)) {
 			return fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", health.ReasonLabel(s.Reason))

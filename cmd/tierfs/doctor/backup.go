@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
@@ -93,7 +92,7 @@ func endedTopics(backingDir string) (map[string]bool, error) {
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("%s: %w", entry.Name(), err)
 		}
-		ended[p.Topic] = ended[p.Topic] || state.Never == volume.ReasonTieringOff
+		ended[p.Topic] = ended[p.Topic] || state.Never == status.ReasonTieringOff
 	}
 	return ended, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/hedge"
 	"github.com/tierfs/tierfs/internal/objstore/readahead"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 	"github.com/tierfs/tierfs/upload/flow"
 )
@@ -277,14 +278,14 @@ func (a *Conn) Reachable() error {
 }
 
 // UploadLimit returns the limit that the store or the link currently imposes on all uploads together.
-func (a *Conn) UploadLimit() flow.Limit {
+func (a *Conn) UploadLimit() status.Limit {
 	switch _, queued := a.limiter.Limit(); {
 	case queued > 0:
-		return flow.Throttling
+		return status.LimitThrottling
 	case a.puts.Saturated():
-		return flow.Link
+		return status.LimitLink
 	}
-	return flow.None
+	return status.NoLimit
 }
 
 // ForgetUploadRate keeps the uploads so far from counting for [Conn.UploadLimit].

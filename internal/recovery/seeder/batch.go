@@ -12,8 +12,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // openTimeouts times Options.Timeout is how long the store may take to list its volumes. It keeps a
@@ -105,7 +105,7 @@ func (s *Seeder) tieringOff() (func(topic string) bool, error) {
 
 	topics := map[string]bool{}
 	for _, p := range s.opt.Volume.Table.Partitions() {
-		if p.Reason() == volume.ReasonTieringOff {
+		if p.Reason() == status.ReasonTieringOff {
 			topics[p.Name().Topic] = true
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // longKeep makes a removed partition outlast its history.
@@ -233,7 +234,7 @@ func TestRemoveWithoutBackup(t *testing.T) {
 		},
 		"tiering off": func(b *broker) {
 			b.kill()
-			b.write(partition+"/"+backing.PartitionFile, fmt.Sprintf(`{"never":%q}`, volume.ReasonTieringOff))
+			b.write(partition+"/"+backing.PartitionFile, fmt.Sprintf(`{"never":%q}`, status.ReasonTieringOff))
 			b.mount()
 		},
 	} {

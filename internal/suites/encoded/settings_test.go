@@ -23,6 +23,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/uploadtest"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -102,7 +103,7 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 			}
 			p, s := b.segment(i)
 			err := b.Transfers.Evict(t.Context(), p, s)
-			if refused, ok := errors.AsType[*volume.Refused](err); !ok || refused.Reason != volume.ReasonKey {
+			if refused, ok := errors.AsType[*volume.Refused](err); !ok || refused.Reason != status.ReasonKey {
 				t.Errorf("eviction of segment %d: %v", i, err)
 			}
 			if got, err := os.ReadFile(b.path(i)); err != nil || !bytes.Equal(got, b.logs[i]) {

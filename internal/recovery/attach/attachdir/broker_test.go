@@ -32,6 +32,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
@@ -274,7 +275,7 @@ func (b *broker) upload(p *volume.Partition, s volume.Segment) error {
 	}
 	ctx := b.t.Context()
 	verification, err := b.v.Transfers.Verify(ctx, p, s)
-	if refused, ok := errors.AsType[*volume.Refused](err); ok && refused.Reason == volume.ReasonEmpty {
+	if refused, ok := errors.AsType[*volume.Refused](err); ok && refused.Reason == status.ReasonEmpty {
 		return nil
 	} else if err != nil {
 		return err
