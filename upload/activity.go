@@ -75,3 +75,12 @@ func (o observedDownload) Read(p []byte) (int, error) {
 	defer o.a.touch()
 	return o.ReadCloser.Read(p)
 }
+
+// progressed returns when a running try last made progress. Verifying the segment counts as
+// progress, because that only reads the local disk.
+func (a *activity) progressed() time.Time {
+	if at, sending := a.last(); sending {
+		return at
+	}
+	return time.Now()
+}

@@ -24,7 +24,7 @@ func TestArchivedObject(t *testing.T) {
 				break
 			}
 		}
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		if r.Evicted.Segments != 2 || r.Stayed[status.ReasonArchived].Segments != 1 {
 			t.Errorf("%+v", r)

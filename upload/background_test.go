@@ -27,17 +27,17 @@ func TestPause(t *testing.T) {
 		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
-		w.b.Pause()
+		w.b.Gate.Pause()
 		close(g.release) // the upload in flight may finish
 		w.after(time.Hour)
 		w.want("a-0", "ullll")
-		if !w.b.Paused() || !w.b.Status().Paused {
+		if !w.b.Gate.Paused() || !w.b.Status().Paused {
 			t.Error("not paused")
 		}
-		if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrPaused) {
+		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrPaused) {
 			t.Errorf("evict while paused: %v", err)
 		}
-		w.b.Resume()
+		w.b.Gate.Resume()
 		w.after(time.Second)
 		w.want("a-0", "uuuul")
 	})
@@ -58,7 +58,7 @@ func TestStopDuringUpload(t *testing.T) {
 		if left, err := os.ReadDir(filepath.Join(w.path, ".tierfs/intents")); err != nil || len(left) != 0 {
 			t.Errorf("intents left: %v, %v", left, err)
 		}
-		if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrStopped) {
+		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrStopped) {
 			t.Errorf("evict after the end: %v", err)
 		}
 	})
@@ -87,7 +87,7 @@ func TestNotOwner(t *testing.T) {
 		if n := w.store.Count("put") + w.store.Count("delete"); n != before || w.store.Count("delete") != 0 {
 			t.Errorf("%d puts and deletes by a mount that is not the owner", n-before)
 		}
-		if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ownership.ErrNotOwner) {
+		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ownership.ErrNotOwner) {
 			t.Errorf("evict: %v", err)
 		}
 		s := w.b.Status()

@@ -162,14 +162,14 @@ func BenchmarkRehydrate(b *testing.B) {
 	go func() { ended <- bg.Run(ctx) }()
 	defer func() { cancel(); check(b, <-ended) }()
 	evict := func() {
-		_, err := bg.EvictNow(b.Context(), nil, true, nil)
+		_, err := bg.Evictor.EvictNow(b.Context(), nil, true, nil)
 		check(b, err)
 	}
 	evict()
 	b.Run("tierfs", func(b *testing.B) {
 		b.SetBytes(size)
 		for b.Loop() {
-			r, err := bg.Rehydrate(b.Context(), RehydrateOptions{})
+			r, err := bg.Evictor.Rehydrate(b.Context(), RehydrateOptions{})
 			check(b, err)
 			if r.Back.Segments != benchSegments {
 				b.Fatalf("%+v", r)

@@ -27,17 +27,17 @@ const (
 // keepBrokerReadsLocal downloads the remote data that the broker itself reads at startup or in an
 // append. An eviction leaves such data on the disk, but a restore, a seeding and earlier versions
 // do not.
-func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
-	if b.volume.Scanner.Wait(ctx) != nil {
+func (e *evictor) keepBrokerReadsLocal(ctx context.Context) {
+	if e.Volume.Scanner.Wait(ctx) != nil {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	var rehydrationErr error
 	var nextRehydration time.Time
 	for failures := 0; ; {
-		err := b.updateStartFiles(ctx)
-		if !b.Paused() && !time.Now().Before(nextRehydration) {
-			rehydrationErr = b.rehydrateInternalTopics(ctx)
+		err := e.updateStartFiles(ctx)
+		if !e.Gate.Paused() && !time.Now().Before(nextRehydration) {
+			rehydrationErr = e.rehydrateInternalTopics(ctx)
 			if rehydrationErr != nil {
 				nextRehydration = time.Now().Add(clock.Backoff(brokerReadsInterval, rehydrationBackoffMax, failures))
 				failures++
@@ -46,7 +46,7 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		b.setBrokerReadsError(cmp.Or(err, rehydrationErr))
+		e.setBrokerReadsError(cmp.Or(err, rehydrationErr))
 		if !clock.Sleep(ctx, brokerReadsInterval) {
 			return
 		}
@@ -54,27 +54,27 @@ func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
 }
 
 // setBrokerReadsError records the result of a check, and logs the first of a series of failures.
-func (b *Background) setBrokerReadsError(err error) {
-	b.mu.Lock()
-	before := b.brokerReadsErr
-	b.brokerReadsErr = err
-	b.mu.Unlock()
+func (e *evictor) setBrokerReadsError(err error) {
+	e.mu.Lock()
+	before := e.brokerReadsErr
+	e.brokerReadsErr = err
+	e.mu.Unlock()
 	if err != nil && before == nil {
-		b.opt.Log.Warn("cannot download data that the broker reads at startup; retrying", "err", err)
+		e.Log.Warn("cannot download data that the broker reads at startup; retrying", "err", err)
 	}
 }
 
 // BrokerReadsError returns why data that the broker reads at startup is still remote, or nil.
-func (b *Background) BrokerReadsError() error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.brokerReadsErr
+func (e *evictor) BrokerReadsError() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.brokerReadsErr
 }
 
 // updateStartFiles updates the start files of all partitions, and returns the first error.
-func (b *Background) updateStartFiles(ctx context.Context) (first error) {
-	pass := &pass{v: b.volume}
-	for _, p := range b.volume.Table.Partitions() {
+func (e *evictor) updateStartFiles(ctx context.Context) (first error) {
+	pass := e.pass()
+	for _, p := range e.Volume.Table.Partitions() {
 		if p.Reason() == layout.Deleted || !pass.readBounds() { // the evictor reports unreadable checkpoints
 			continue
 		}
@@ -88,9 +88,9 @@ func (b *Background) updateStartFiles(ctx context.Context) (first error) {
 
 // rehydrateInternalTopics rehydrates the remote segments of the topics that are never evicted
 // because the broker reads them.
-func (b *Background) rehydrateInternalTopics(ctx context.Context) error {
+func (e *evictor) rehydrateInternalTopics(ctx context.Context) error {
 	topics := map[string]bool{}
-	for _, p := range b.volume.Table.Partitions() {
+	for _, p := range e.Volume.Table.Partitions() {
 		if p.ReasonLocal() != layout.InternalTopic {
 			continue
 		}
@@ -103,7 +103,7 @@ func (b *Background) rehydrateInternalTopics(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	result, err := b.Rehydrate(ctx, RehydrateOptions{Topics: func(topic string) bool { return topics[topic] }})
+	result, err := e.Rehydrate(ctx, RehydrateOptions{Topics: func(topic string) bool { return topics[topic] }})
 	if err == nil && len(result.Stayed) > 0 {
 		err = fmt.Errorf("some segments stay remote: %s", slices.Sorted(maps.Keys(result.Stayed)))
 	}

@@ -52,12 +52,12 @@ func TestTopicsOfTheBrokerAreRehydrated(t *testing.T) {
 		w.open()
 		w.after(30 * time.Second)
 		w.want(internal, "rrl")
-		if _, ok := errors.AsType[*NoSpaceError](w.b.BrokerReadsError()); !ok {
-			t.Errorf("on a full disk: %v", w.b.BrokerReadsError())
+		if _, ok := errors.AsType[*NoSpaceError](w.b.Evictor.BrokerReadsError()); !ok {
+			t.Errorf("on a full disk: %v", w.b.Evictor.BrokerReadsError())
 		}
 		size.Store(1 << 30)
 		w.after(rehydrationBackoffMax)
 		w.want(internal, "uul")
-		w.do(w.b.BrokerReadsError())
+		w.do(w.b.Evictor.BrokerReadsError())
 	})
 }

@@ -22,11 +22,11 @@ const stepsPerSwap = 14
 // The steps of its second pass are queued.
 func beforeSecondPass(w *world, rule retention.Compaction) *table {
 	r := newTable(w, 1, membership.Sharing{}, rule)
-	r.b.Pause()
+	r.b.Gate.Pause()
 	r.rollTimes(2)
 	r.pass(1, even)
 	r.rollTimes(2)
-	r.b.Resume()
+	r.b.Gate.Resume()
 	r.after(2 * time.Minute)
 	r.planPass(even, func() int { return 1 })
 	return r
@@ -95,7 +95,7 @@ func TestCleanerPassIsWrittenAgain(t *testing.T) {
 			bubble(t, func(w *world) {
 				r := beforeSecondPass(w, backedUp)
 				defer r.crash()
-				r.b.Pause()
+				r.b.Gate.Pause()
 				state := filepath.Join(r.path, "t-0", backing.PartitionFile)
 				saved := filepath.Join(t.TempDir(), "state")
 				r.do(os.Rename(state, saved))
@@ -105,7 +105,7 @@ func TestCleanerPassIsWrittenAgain(t *testing.T) {
 				r.do(os.Rename(saved, state))
 				r.clean(stepsPerSwap - failing)
 				if name == "upload" {
-					r.b.Resume()
+					r.b.Gate.Resume()
 					r.after(2 * time.Minute)
 				}
 				r.crash()

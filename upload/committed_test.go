@@ -28,7 +28,7 @@ func TestUploadAwaitsHighWatermark(t *testing.T) {
 		if w.notEvictable(layout.HighWatermark) != 4 || s.UploadLagBytes != 4*segmentSize || s.UploadsQueued != 0 || s.UploadStalled {
 			t.Errorf("the status is %+v", s)
 		}
-		if sealed, _ := w.b.unuploadedBytes(); sealed != 0 {
+		if sealed, _ := w.b.uploader.unuploadedBytes(); sealed != 0 {
 			t.Errorf("%d bytes count as a backlog", sealed)
 		}
 
@@ -106,10 +106,10 @@ func TestEvictNowAwaitsHighWatermark(t *testing.T) {
 		w.after(time.Minute)
 		time.AfterFunc(5*time.Second, func() { w.checkpoint(map[string]uint64{"t-0": 2 * perSegment}) })
 
-		result, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		result, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("t-0", "rrll")
-		planned, err := w.b.PlanEviction(w.t.Context(), nil, true)
+		planned, err := w.b.Evictor.PlanEviction(w.t.Context(), nil, true)
 		w.do(err)
 		if got := stayed(result); got[layout.HighWatermark] != 1 || !reflect.DeepEqual(got, stayed(planned)) {
 			t.Errorf("these segments stay: %v; the plan has %v", got, stayed(planned))

@@ -70,10 +70,10 @@ func TestCompactedRules(t *testing.T) {
 		w.evictAtOnce()
 		r := newTable(w, 1, membership.Sharing{}, retention.Compaction{})
 		defer r.crash()
-		r.b.Pause()
+		r.b.Gate.Pause()
 		r.rollTimes(4)
 		r.pass(2, even)
-		r.b.Resume()
+		r.b.Gate.Resume()
 		r.after(2 * time.Minute)
 		r.want("t-0", "lll")
 
@@ -84,7 +84,7 @@ func TestCompactedRules(t *testing.T) {
 		r.want("t-0", "uul")
 		r.wantWhy(layout.Compaction)
 		r.wantRecovered()
-		result, err := r.b.EvictNow(w.t.Context(), nil, true, nil)
+		result, err := r.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		if err != nil || stayed(result)[layout.Compaction] != 3 {
 			t.Errorf("an explicit eviction left %v: %v", stayed(result), err)
 		}
@@ -116,7 +116,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		r := newTable(w, 1, membership.Sharing{}, retention.Compaction{})
 		defer r.crash()
-		r.b.Pause()
+		r.b.Gate.Pause()
 		r.rollTimes(2)
 		r.pass(1, even)
 		r.do(backing.SetTieringOff(r.v.Disk.State))
@@ -176,10 +176,10 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		w.after(time.Hour)
 		w.want("t-0", "uul")
 		p := w.partition("t-0")
-		if stay := w.b.LocalRetentions(p, w.b.Segments(p))[0]; stay == nil || !stay.TopicUnknown {
+		if stay := w.b.Evictor.LocalRetentions(p, w.b.Evictor.Segments(p))[0]; stay == nil || !stay.TopicUnknown {
 			t.Errorf("the first segment stays %+v", stay)
 		}
-		result, err := w.b.EvictNow(w.t.Context(), nil, false, nil)
+		result, err := w.b.Evictor.EvictNow(w.t.Context(), nil, false, nil)
 		if err != nil || result.NotDue[status.ReasonTopicUnknown].Segments != 2 {
 			t.Errorf("not due: %v: %v", result.NotDue, err)
 		}
@@ -195,10 +195,10 @@ func TestCompactedToNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		r := newTable(w, 1, membership.Sharing{}, backedUp)
 		defer r.crash()
-		r.b.Pause()
+		r.b.Gate.Pause()
 		r.rollTimes(3)
 		r.pass(2, func(uint64) bool { return false })
-		r.b.Resume()
+		r.b.Gate.Resume()
 		r.after(2 * time.Minute)
 		if l := r.wantRecovered(); !slices.Equal(l.Empty, []uint64{0, 8}) {
 			t.Errorf("the empty segments are %v", l.Empty)

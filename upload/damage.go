@@ -36,13 +36,13 @@ type damagedSegment struct {
 }
 
 // damagedSegments returns the damaged and the missing segments, ordered by partition and base offset.
-func (b *Background) damagedSegments() (list []damagedSegment) {
-	for _, s := range b.volume.Damage.List() {
+func (e *evictor) damagedSegments() (list []damagedSegment) {
+	for _, s := range e.Volume.Damage.List() {
 		if s.Damaged {
 			list = append(list, damagedSegment{partition: s.Partition.Path(), name: s.Name(), brokerMustStop: s.WrongSizeLoaded, disputed: s.Disputed})
 		}
 	}
-	for _, m := range b.volume.Damage.Missing() {
+	for _, m := range e.Volume.Damage.Missing() {
 		list = append(list, damagedSegment{
 			partition: m.Partition.Path(), name: m.Name(), brokerMustStop: m.BrokerMustStop, disputed: m.Disputed, missing: true, atEnd: m.AtEnd,
 		})
@@ -55,8 +55,8 @@ func (b *Background) damagedSegments() (list []damagedSegment) {
 }
 
 // damaged groups the damaged and the missing segments by partition.
-func (b *Background) damaged() (list []status.Damaged) {
-	for _, s := range b.damagedSegments() {
+func (e *evictor) damaged() (list []status.Damaged) {
+	for _, s := range e.damagedSegments() {
 		if len(list) == 0 || list[len(list)-1].Partition != s.partition {
 			list = append(list, status.Damaged{Partition: s.partition, First: s.name})
 		}
@@ -83,32 +83,32 @@ type suspectVisit struct {
 
 // watchDamage examines the segments that may differ from their objects, and repairs the corrupt ones.
 // An examination runs even while the mount is paused or the store is unreachable.
-func (b *Background) watchDamage(ctx context.Context) {
+func (e *evictor) watchDamage(ctx context.Context) {
 	ctx = diskpace.As(ctx, diskpace.Compare)
 	var visits map[*volume.File]suspectVisit
 	for {
 		previous := visits
 		visits = map[*volume.File]suspectVisit{}
-		for _, s := range b.volume.Damage.List() {
-			visits[s.File] = b.visitSuspect(ctx, s, previous[s.File])
+		for _, s := range e.Volume.Damage.List() {
+			visits[s.File] = e.visitSuspect(ctx, s, previous[s.File])
 		}
 
 		// A rename or the end of the scan can turn a file that is no segment into one.
 		var next time.Time
-		if b.volume.Damage.Any() {
+		if e.Volume.Damage.Any() {
 			next = time.Now().Add(damageTick)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.volume.Damage.C():
+		case <-e.Volume.Damage.C():
 		case <-timerAt(next):
 		}
 	}
 }
 
 // visitSuspect takes the next step for a suspect, if one is due.
-func (b *Background) visitSuspect(ctx context.Context, s volume.Suspect, visit suspectVisit) suspectVisit {
+func (e *evictor) visitSuspect(ctx context.Context, s volume.Suspect, visit suspectVisit) suspectVisit {
 	now := time.Now()
 	if changes := s.File.Changes(); changes != visit.changes {
 		return suspectVisit{changes, now.Add(damageTick)}
@@ -118,17 +118,17 @@ func (b *Background) visitSuspect(ctx context.Context, s volume.Suspect, visit s
 	switch {
 	case now.Before(visit.notBefore):
 	case !s.Examined:
-		err = b.volume.Damage.Examine(ctx, s)
-	case s.Disputed || !b.mayAct():
+		err = e.Volume.Damage.Examine(ctx, s)
+	case s.Disputed || !e.Gate.mayAct():
 	case !s.Repairable:
-		err = b.volume.Damage.Compare(ctx, s.File)
-	case s.Corrupt && b.riskReason(s.Partition) == "":
-		_, err = b.repair(ctx, s, false)
+		err = e.Volume.Damage.Compare(ctx, s.File)
+	case s.Corrupt && e.riskReason(s.Partition) == "":
+		_, err = e.repair(ctx, s, false)
 	}
 
 	_, refused := errors.AsType[*volume.Refused](err)
 	if err != nil && !refused && ctx.Err() == nil {
-		b.opt.Log.Warn("cannot examine or repair a segment that may be damaged; retrying",
+		e.Log.Warn("cannot examine or repair a segment that may be damaged; retrying",
 			"partition", s.Partition.Path(), "segment", s.Name(), "err", err, alert.Event())
 		visit.notBefore = time.Now().Add(damageBackoff)
 	}
@@ -136,25 +136,25 @@ func (b *Background) visitSuspect(ctx context.Context, s volume.Suspect, visit s
 }
 
 // repair evicts a suspect to its object if it is damaged, and reports whether it did.
-func (b *Background) repair(ctx context.Context, s volume.Suspect, requested bool) (bool, error) {
-	unlock, err := b.lockEviction(ctx, s.File)
+func (e *evictor) repair(ctx context.Context, s volume.Suspect, requested bool) (bool, error) {
+	unlock, err := e.lockEviction(ctx, s.File)
 	if err != nil {
 		return false, err
 	}
 	defer unlock()
 
-	repaired, err := b.volume.Transfers.Repair(ctx, s, requested)
+	repaired, err := e.Volume.Transfers.Repair(ctx, s, requested)
 	if repaired {
-		b.opt.Metrics.Evicted(s.Record.Size)
+		e.Metrics.Evicted(s.Record.Size)
 	}
 	return repaired, err
 }
 
-// repairAll repairs the damaged segments of the selected topics for [Background.EvictNow], and puts the
+// repairAll repairs the damaged segments of the selected topics for [Evictor.EvictNow], and puts the
 // missing ones back. A dry run only counts them.
 func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRun bool) {
 	selects := func(p *volume.Partition) bool { return topics == nil || topics(p.Name().Topic) }
-	for _, s := range r.b.volume.Damage.List() {
+	for _, s := range r.e.Volume.Damage.List() {
 		if selects(s.Partition) {
 			r.repair(ctx, s, dryRun)
 		}
@@ -162,14 +162,14 @@ func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRu
 
 	// A later segment that is put back first would look like the result of a truncation.
 	failed := map[*volume.Partition]error{}
-	for _, m := range r.b.volume.Damage.Missing() {
+	for _, m := range r.e.Volume.Damage.Missing() {
 		if !selects(m.Partition) {
 			continue
 		}
 
-		err := cmp.Or(r.b.volume.Damage.CheckPutBack(m), failed[m.Partition])
+		err := cmp.Or(r.e.Volume.Damage.CheckPutBack(m), failed[m.Partition])
 		if err == nil && !dryRun {
-			err = r.b.volume.Transfers.PutBack(ctx, m)
+			err = r.e.Volume.Transfers.PutBack(ctx, m)
 			failed[m.Partition] = err
 		}
 		r.countRepair(m.Partition, m.Record, err)
@@ -181,13 +181,13 @@ func (r *request) repair(ctx context.Context, s volume.Suspect, dryRun bool) {
 	var repaired bool
 	var err error
 	if dryRun {
-		repaired, err = r.b.volume.Damage.CheckRepair(ctx, s)
+		repaired, err = r.e.Volume.Damage.CheckRepair(ctx, s)
 	} else {
-		repaired, err = r.b.repair(ctx, s, true)
+		repaired, err = r.e.repair(ctx, s, true)
 	}
 
 	// Meanwhile, the background may have repaired the segment, or the broker deleted it.
-	_, isSuspect := r.b.volume.Damage.Describe(s.File)
+	_, isSuspect := r.e.Volume.Damage.Describe(s.File)
 	if repaired || (err != nil && isSuspect) {
 		r.countRepair(s.Partition, s.Record, err)
 		r.counted[s.File] = true

@@ -108,7 +108,7 @@ func (w *world) wantRepaired(fault diskFault, log []byte) {
 	w.t.Helper()
 	if fault.valid {
 		w.want("a-0", "ul")
-		_, err := w.b.EvictNow(w.t.Context(), nil, false, nil)
+		_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, false, nil)
 		w.do(err)
 	}
 	w.wantEvictedTo(log)

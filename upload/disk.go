@@ -2,18 +2,14 @@ package upload
 
 import (
 	"context"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
-	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 
 // checkResources tells the pacer how full the disk is, and updates the memory for uploads.
-// The evictor cannot do that, because it may be waiting for the pacer itself.
 func (b *Background) checkResources() {
-	disk, err := b.opt.Disk()
-	high := retention.PressurePercent(b.options().Retention.DiskHigh)
-	b.volume.Pacer.SetUsage(disk.Used, disk.Total, err == nil && disk.over(high) > 0)
-
+	b.Evictor.ReportUsage()
 	b.uploader.memory.Store(b.opt.PageCache() / 2)
 }
 
@@ -42,4 +38,20 @@ func (u *uploader) runningBytes() (bytes int64) {
 func (u *uploader) lacksMemory(q *partitionQueue, running int64) bool {
 	memory := u.memory.Load()
 	return q.size <= memory && running+q.size > memory
+}
+
+// maintainReserve maintains the disk space that is reserved for write-back. It runs in its own
+// loop, so that a hung eviction or upload does not delay writers that wait for free space.
+func (b *Background) maintainReserve(ctx context.Context) {
+	tick := time.NewTicker(checkInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			b.volume.Disk.Reserve.Resize()
+			b.checkResources()
+		}
+	}
 }

@@ -20,7 +20,7 @@ func TestUploadsGoFirstOnANearlyFullDisk(t *testing.T) {
 		w.open()
 		for _, percent := range []int64{85, 91, 89} {
 			used.Store(percent)
-			w.after(evictTick + time.Second)
+			w.after(checkInterval + time.Second)
 			if got := w.b.volume.Pacer.Urgent(); got != (percent > 90) {
 				t.Errorf("urgent at %d %%: %v", percent, got)
 			}

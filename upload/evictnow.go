@@ -72,28 +72,28 @@ const (
 // EvictNow fails with [ErrPaused] or [ErrStopped], with the volume's error if this mount is not the
 // owner, or with the error of ctx. The Result then describes the work done so far. If a partition
 // makes no progress (see stallTimeout), EvictNow finishes the other partitions and then fails.
-func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
-	ctx = b.volume.Pacer.For(ctx, diskpace.Evict)
-	r, err := b.newRequest(ctx)
+func (e *evictor) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
+	ctx = e.Volume.Pacer.For(ctx, diskpace.Evict)
+	r, err := e.newRequest(ctx)
 	if err != nil {
 		return r.result, err
 	}
 	r.progress = progress
-	b.volume.StoreCheck.EndBackoff()
+	e.Volume.StoreCheck.EndBackoff()
 	r.repairAll(ctx, topics, false)
 
 	r.collect(topics, all)
 	for _, t := range r.targets {
-		b.uploader.makeUrgent(t.p)
+		e.uploads.makeUrgent(t.p)
 	}
 	r.noticed = time.Now()
 	for {
-		uploaded := b.uploader.changed.wait()
-		changed := b.changed.wait()
-		if err := b.blocked(); err != nil {
+		uploaded := e.uploads.Finished()
+		changed := e.Gate.changed.wait()
+		if err := e.Gate.blocked(); err != nil {
 			return r.result, err
 		}
-		pass := &pass{v: b.volume}
+		pass := e.pass()
 		waiting := r.targets[:0]
 		for _, t := range r.targets {
 			if !r.advance(ctx, t, pass) && !r.abandonStalled(t) {
@@ -119,7 +119,7 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 
 // request is the state of one EvictNow call.
 type request struct {
-	b           *Background
+	e           *evictor
 	began       time.Time
 	progress    func(Step)
 	targets     []*target
@@ -131,15 +131,15 @@ type request struct {
 }
 
 // newRequest waits until segments may be evicted. The request is not nil even if there is an error.
-func (b *Background) newRequest(ctx context.Context) (*request, error) {
+func (e *evictor) newRequest(ctx context.Context) (*request, error) {
 	r := &request{
-		b: b, began: time.Now(), counted: map[*volume.File]bool{},
+		e: e, began: time.Now(), counted: map[*volume.File]bool{},
 		result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}},
 	}
-	if err := b.waitForOwner(ctx); err != nil {
+	if err := e.Gate.waitForOwner(ctx); err != nil {
 		return r, err
 	}
-	return r, b.awaitScan(ctx)
+	return r, e.awaitScan(ctx)
 }
 
 // target is a partition with its segments that are to be evicted.
@@ -163,15 +163,15 @@ type pendingSegment struct {
 // that can never be evicted.
 func (r *request) collect(topics func(string) bool, all bool) {
 	now := time.Now()
-	parts := partitionCounts(r.b.volume)
-	for _, p := range r.b.volume.Table.Partitions() {
+	parts := partitionCounts(r.e.Volume)
+	for _, p := range r.e.Volume.Table.Partitions() {
 		topic := p.Name().Topic
 		if topics != nil && !topics(topic) {
 			continue
 		}
 		segs := slices.DeleteFunc(p.Segments(), func(s volume.Segment) bool { return r.counted[s.File] })
 		r.countRemote(segs)
-		untiered := r.b.unevictedReason(p)
+		untiered := r.e.unevictedReason(p)
 		if !all {
 			segs = r.due(p, segs, parts[topic], untiered, now)
 		}
@@ -266,7 +266,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 		w := &t.rest[i]
 		if s, ok := w.find(segs); ok && s.CountsAsUploaded() && !s.Empty && !w.uploaded {
 			w.uploaded = true
-			r.countUploaded(w.bytes, r.b.volume.Transfers.Adopted(w.file))
+			r.countUploaded(w.bytes, r.e.Volume.Transfers.Adopted(w.file))
 			r.step("upload", t, s, w.bytes)
 		}
 	}
@@ -293,7 +293,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 		t.rest = t.rest[1:] // evicted, deleted by the broker, or empty
 	}
 	if t.stuck != "" {
-		if r.b.untieredReason(t.p) == "" && r.uploading(t, segs) {
+		if r.e.retention.Load().untieredReason(t.p) == "" && r.uploading(t, segs) {
 			return false
 		}
 		r.countRest(t, segs)
@@ -320,7 +320,7 @@ func (r *request) uploading(t *target, segs []volume.Segment) bool {
 		if !ok || s.State != volume.Local || s.Empty {
 			continue
 		}
-		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
+		why, final := r.e.uploads.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		switch {
 		case !final:
 			return true
@@ -340,17 +340,17 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 	case volume.Quarantined:
 		return status.ReasonQuarantine, false
 	}
-	if untiered := r.b.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
+	if untiered := r.e.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
 		return untiered, false
 	}
 	if s.State == volume.Local {
 		t.failingSince = time.Time{}
-		r.b.uploader.makeUrgent(t.p)
-		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
+		r.e.uploads.makeUrgent(t.p)
+		why, final := r.e.uploads.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
-	why, err := r.b.evict(ctx, t.p, s, pass, evictOnRequest)
-	if suspect, found := r.b.volume.Damage.Describe(s.File); found && why == status.ReasonChanged {
+	why, err := r.e.evict(ctx, t.p, s, pass, evictOnRequest)
+	if suspect, found := r.e.Volume.Damage.Describe(s.File); found && why == status.ReasonChanged {
 		r.repair(ctx, suspect, false)
 		return "", !r.counted[s.File] // a suspect that is not damaged can be evicted after all
 	}
@@ -359,10 +359,10 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 		return "", true
 	case err != nil && r.retriesEviction(t, err):
 		return "", true
-	case why == status.ReasonUnreachable && r.retriesEviction(t, r.b.volume.StoreCheck.Err()):
+	case why == status.ReasonUnreachable && r.retriesEviction(t, r.e.Volume.StoreCheck.Err()):
 		return "", true
 	case err != nil:
-		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
+		r.e.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
 		r.noteCause(t.p, err)
 		return status.ReasonEvictionFailed, false
 	}
@@ -376,11 +376,11 @@ func (r *request) evict(ctx context.Context, t *target, s volume.Segment, pass *
 // t.stuck, and each later segment under its own reason or else under ReasonBehind.
 func (r *request) countRest(t *target, segs []volume.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
-	r.noteCause(t.p, r.b.uploader.lastError(t.p))
+	r.noteCause(t.p, r.e.uploads.lastError(t.p))
 	if t.stuck == status.ReasonUnreachable {
-		r.noteCause(t.p, r.b.volume.StoreCheck.Err())
+		r.noteCause(t.p, r.e.Volume.StoreCheck.Err())
 	}
-	reasons := r.b.reasons(t.p)
+	reasons := r.e.reasons(t.p)
 	for _, w := range t.rest[1:] {
 		if _, ok := w.find(segs); !ok {
 			continue

@@ -36,7 +36,7 @@ func TestEvictNowDue(t *testing.T) {
 		// only once EvictNow waits, or the background loops could do all the work
 		time.AfterFunc(time.Millisecond, func() { close(g.release) })
 		var steps []string
-		r, err := w.b.EvictNow(w.t.Context(), nil, false, func(s Step) {
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, false, func(s Step) {
 			steps = append(steps, s.Action+" "+short3(s.Segment))
 			if s.Total == 0 || s.Done > s.Total || (s.Action == "evict") != (s.Done > 0) {
 				t.Errorf("step %+v", s)
@@ -76,7 +76,7 @@ func TestEvictNowAll(t *testing.T) {
 		w.corrupt("b-0", 10)
 		w.do(os.Link(filepath.Join(w.path, logName("c-0", 10)), filepath.Join(w.path, "c-0/backup")))
 		w.open()
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rrul")
 		w.want("b-0", "rrrl")
@@ -105,13 +105,13 @@ func TestEvictNowBehindTheBackground(t *testing.T) {
 		w.after(time.Second)
 		w.want("a-0", "uuul")
 		onlyA := func(topic string) bool { return topic == "a" }
-		r, err := w.b.EvictNow(w.t.Context(), onlyA, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), onlyA, true, nil)
 		w.do(err)
 		three := Amount{3, 3 * segmentSize}
 		if r.Uploaded != (Amount{}) || r.UploadedBefore != three || r.Evicted != three || r.EvictedBefore != (Amount{}) {
 			t.Errorf("first: %+v", r)
 		}
-		r, err = w.b.EvictNow(w.t.Context(), onlyA, false, nil)
+		r, err = w.b.Evictor.EvictNow(w.t.Context(), onlyA, false, nil)
 		w.do(err)
 		if r.Uploaded != (Amount{}) || r.UploadedBefore != (Amount{}) || r.Evicted != (Amount{}) || r.EvictedBefore != three {
 			t.Errorf("again: %+v", r)
@@ -127,7 +127,7 @@ func TestEvictNowTopics(t *testing.T) {
 		w.checkpoint(everything)
 		w.open()
 		w.after(time.Second)
-		_, err := w.b.EvictNow(w.t.Context(), func(topic string) bool { return topic == "b" }, true, nil)
+		_, err := w.b.Evictor.EvictNow(w.t.Context(), func(topic string) bool { return topic == "b" }, true, nil)
 		w.do(err)
 		w.want("a-0", "ul")
 		w.want("b-0", "rl")
@@ -146,7 +146,7 @@ func TestEvictNowStoreFails(t *testing.T) {
 		})
 		w.open()
 		w.after(time.Second)
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{status.ReasonFailing: 1, status.ReasonNotYet: 1, status.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
@@ -169,7 +169,7 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 		})
 		w.open()
 		w.after(time.Second)
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		if got := stayed(r); !maps.Equal(got, map[layout.Reason]int64{status.ReasonActive: 1}) {
 			t.Errorf("stayed %v", got)
@@ -188,7 +188,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 		w.run()
 		w.after(time.Second)
 		began := time.Now()
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		if d := time.Since(began); r.Stayed[status.ReasonSidecar].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
 			t.Errorf("after %v: %+v", d, r)
@@ -205,7 +205,7 @@ func TestEvictNowCallerLeaves(t *testing.T) {
 		w.after(time.Second)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
 		defer cancel()
-		if _, err := w.b.EvictNow(ctx, nil, true, nil); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := w.b.Evictor.EvictNow(ctx, nil, true, nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -220,11 +220,11 @@ func TestEvictNowPaused(t *testing.T) {
 		w.after(time.Second)
 		got := make(chan error, 1)
 		go func() {
-			_, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+			_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 			got <- err
 		}()
 		w.after(time.Second)
-		w.b.Pause()
+		w.b.Gate.Pause()
 		if err := <-got; !errors.Is(err, ErrPaused) {
 			t.Errorf("%v", err)
 		}
@@ -273,7 +273,7 @@ func TestEvictNowAtStartup(t *testing.T) {
 				w.checkpoint(everything)
 				w.store.SetHook(c.hook)
 				w.open()
-				if _, err := w.b.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, c.want) {
+				if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, c.want) {
 					t.Errorf("%v", err)
 				}
 				if c.want == nil {
@@ -298,7 +298,7 @@ func TestEvictNowDoesNotPoll(t *testing.T) {
 			return nil
 		})
 		began := time.Now()
-		_, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rrrrrl")
 		if d := time.Since(began); d > 500*time.Millisecond {
@@ -315,7 +315,7 @@ func TestEvictNowIsLinear(t *testing.T) {
 			w.fill("a-0", segments)
 			w.checkpoint(map[string]uint64{"a-0": 1 << 40})
 			w.open()
-			r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+			r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 			w.do(err)
 			if r.Evicted.Segments != int64(segments) || r.scanned > 4*segments {
 				t.Errorf("%d of %d segments were evicted after %d checks", r.Evicted.Segments, segments, r.scanned)
@@ -347,7 +347,7 @@ func TestEvictNowDuringAnotherEviction(t *testing.T) {
 		var both sync.WaitGroup
 		for range 2 {
 			both.Go(func() {
-				if r, err := w.b.EvictNow(w.t.Context(), nil, true, nil); err != nil || r.Evicted.Segments != 3 {
+				if r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); err != nil || r.Evicted.Segments != 3 {
 					t.Errorf("%+v, %v", r, err)
 				}
 			})

@@ -3,9 +3,9 @@ package upload
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,30 +13,58 @@ import (
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
 const (
-	// evictTick is the interval between checks of the disk usage and of local retention.
-	evictTick = 5 * time.Second
+	// checkInterval is the interval between checks of the disk usage and of local retention.
+	checkInterval = 5 * time.Second
 	// evictMinInterval is the minimum interval between two scans of changed partitions.
 	evictMinInterval = time.Second
-	// evictBackoffMax is the maximum backoff after a failed eviction.
-	evictBackoffMax = time.Minute
+	// maxBackoff is the maximum backoff after a failed eviction.
+	maxBackoff = time.Minute
 )
 
-// evictor evicts segments, one at a time. Only its own goroutine uses its fields, except that
-// any goroutine may read relieving.
-type evictor struct {
-	b       *Background
-	wakeup  wakeup
-	retuned wakeup // the retention rules may have changed
+// Uploads is what an [Evictor] needs of the upload queues. Its methods are safe for concurrent use.
+type Uploads interface {
+	// MakeUrgent gives a partition's uploads priority for some seconds.
+	makeUrgent(p *volume.Partition)
+	// SkipStagger lets a partition's sealed segments be uploaded without a stagger delay.
+	skipStagger(p *volume.Partition)
+	// Finished returns a channel that is closed when the next try of an upload ends.
+	Finished() <-chan struct{}
+	// UnuploadedBytes returns the size of the tiered segments that have no upload.
+	unuploadedBytes() (sealed, active int64)
+	// ReasonLocal returns why a sealed segment is not uploaded yet.
+	reasonLocal(p *volume.Partition, s volume.Segment) layout.Reason
+	// LastError returns the error of a partition's last upload, or nil if that succeeded.
+	lastError(p *volume.Partition) error
+	// WaitOf describes the wait for the next upload of a partition.
+	waitOf(p *volume.Partition) uploadWait
+	// ShouldStopWaiting reports whether a wait for an upload that began at since should end, and why.
+	shouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool)
+}
 
+// evictor decides which segments of a volume are local. Its methods are safe for concurrent use, except
+// for those that belong to the goroutine of Run.
+type evictor struct {
+	Env
+	uploads   Uploads
+	retention atomic.Pointer[Retention]
+	disk      func() (Disk, error)
+	retuned   wakeup // the retention rules may have changed
+
+	losses        losses
+	evicting      sync.Map    // maps a *volume.File to a channel that is closed when its eviction ends
+	underPressure atomic.Bool // the disk was above retention.PressurePercent and is not below DiskLow yet
+
+	mu             sync.Mutex // guards brokerReadsErr
+	brokerReadsErr error      // the latest result of KeepBrokerReadsLocal
+
+	// Only the goroutine of Run uses the fields below.
 	partitions        map[*volume.Partition]*evictionState
 	partitionCounts   map[string]int // number of partitions of each topic
-	underPressure     atomic.Bool    // the disk was above retention.PressurePercent and is not below DiskLow yet
 	diskFails         bool           // the last statfs failed
 	unreachableLogged time.Time      // when the unreachable store was last logged; zero while it is reachable
 }
@@ -49,16 +77,34 @@ type evictionState struct {
 	notBefore time.Time // no eviction before this time, after a failure
 }
 
-func newEvictor(b *Background) *evictor {
-	return &evictor{b: b, wakeup: newWakeup(), retuned: newWakeup(), partitions: map[*volume.Partition]*evictionState{}}
+// newEvictor returns the evictor of a volume. disk returns the usage of the local disk. If it is nil, the
+// file system of the backing directory is queried.
+func newEvictor(env Env, r Retention, disk func() (Disk, error), uploads Uploads) *evictor {
+	if disk == nil {
+		disk = func() (Disk, error) { return diskOf(env.Volume.Disk.State) }
+	}
+	e := &evictor{Env: env, uploads: uploads, disk: disk, retuned: newWakeup(), partitions: map[*volume.Partition]*evictionState{}}
+	e.retention.Store(&r)
+	env.Volume.Table.SetSpaceRequest(e.requestSpace)
+	return e
 }
 
+// Tune replaces the limits of the disk usage, and applies the current results of [Retention.For] to
+// every partition.
+func (e *evictor) Tune(diskHigh, diskLow int) {
+	r := *e.retention.Load()
+	r.DiskHigh, r.DiskLow = diskHigh, diskLow
+	e.retention.Store(&r)
+	e.retuned.wake()
+}
+
+// run evicts the segments that are due, one at a time, until ctx ends.
 func (e *evictor) run(ctx context.Context) {
 	ctx = diskpace.As(ctx, diskpace.Compare)
-	watch := e.b.volume.Table.Watch()
+	watch := e.Volume.Table.Watch()
 	defer watch.Close()
 	pace := pacer{every: evictMinInterval}
-	tick := time.NewTicker(evictTick)
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		events, later := pace.events(watch.C())
@@ -66,10 +112,10 @@ func (e *evictor) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-events:
-			pace.handled(e.changed(ctx, watch.Take()))
+			pace.handled(e.scanChanged(ctx, watch.Take()))
 		case <-e.retuned:
-			pace.handled(e.changed(ctx, e.b.volume.Table.Partitions()))
-		case <-e.wakeup:
+			pace.handled(e.scanChanged(ctx, e.Volume.Table.Partitions()))
+		case <-e.Gate.evictions:
 			e.tick(ctx)
 		case <-tick.C:
 			e.tick(ctx)
@@ -78,10 +124,10 @@ func (e *evictor) run(ctx context.Context) {
 	}
 }
 
-// changed evicts the due segments of partitions that have changed, and returns the number of
-// segments that it has scanned.
-func (e *evictor) changed(ctx context.Context, ps []*volume.Partition) (scanned int) {
-	e.partitionCounts = partitionCounts(e.b.volume)
+// scanChanged evicts the due segments of partitions that have changed, and returns the number of
+// segments that it has scanned. It belongs to the goroutine of Run.
+func (e *evictor) scanChanged(ctx context.Context, ps []*volume.Partition) (scanned int) {
+	e.partitionCounts = partitionCounts(e.Volume)
 	pass := e.pass()
 	e.evictAllDue(ctx, ps, pass)
 	return pass.scanned
@@ -99,7 +145,8 @@ func (e *evictor) evictAllDue(ctx context.Context, ps []*volume.Partition, pass 
 	}
 }
 
-// tick evicts the segments that are due because of their age, a size limit or a full disk.
+// tick evicts the segments that are due because of their age, a size limit or a full disk. It belongs
+// to the goroutine of Run.
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
@@ -119,11 +166,11 @@ func (e *evictor) tick(ctx context.Context) {
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes
 // interrupted evictions and rehydrations.
 func (e *evictor) evictDue(ctx context.Context, p *volume.Partition, pass *pass) {
-	rule, _ := e.b.rule(p)
+	rule, _ := e.rule(p)
 	segs := p.NotRemote()
 	pass.scanned += len(segs)
 	if len(segs) == 0 { // the broker may have removed the partition
-		e.b.losses.forget(p)
+		e.losses.forget(p)
 	}
 	if p.ReasonLocal() != "" || !rule.Tiered || len(segs) == 0 {
 		delete(e.partitions, p)
@@ -139,7 +186,7 @@ func (e *evictor) evictDue(ctx context.Context, p *volume.Partition, pass *pass)
 	n, next := rule.surplus(segs, e.partitionCounts[p.Name().Topic], now)
 	state.due = earlier(next, until)
 	state.bySize = rule.Size != Unlimited
-	if state.notBefore.After(now) || !e.b.mayAct() {
+	if state.notBefore.After(now) || !e.Gate.mayAct() {
 		state.due = now // the next tick tries again
 		return
 	}
@@ -150,9 +197,9 @@ func (e *evictor) evictDue(ctx context.Context, p *volume.Partition, pass *pass)
 			continue
 		}
 		if s.State == volume.Local {
-			e.b.uploader.skipStagger(p)
+			e.uploads.skipStagger(p)
 		}
-		if !e.evict(ctx, state, p, s, pass, keepRehydrated) {
+		if !e.tryEvict(ctx, state, p, s, pass, keepRehydrated) {
 			state.due = now
 			return
 		}
@@ -162,13 +209,13 @@ func (e *evictor) evictDue(ctx context.Context, p *volume.Partition, pass *pass)
 // evictAlertFailures is how often in a row a partition's eviction must fail to appear in the status.
 const evictAlertFailures = 5
 
-// evict evicts one segment. It returns false if this segment, and therefore all later segments,
+// tryEvict evicts one segment. It returns false if this segment, and therefore all later segments,
 // must stay local.
-func (e *evictor) evict(ctx context.Context, state *evictionState, p *volume.Partition, s volume.Segment, pass *pass, policy rehydratedPolicy) bool {
-	if ctx.Err() != nil || !e.b.mayAct() {
+func (e *evictor) tryEvict(ctx context.Context, state *evictionState, p *volume.Partition, s volume.Segment, pass *pass, policy rehydratedPolicy) bool {
+	if ctx.Err() != nil || !e.Gate.mayAct() {
 		return false
 	}
-	reason, err := e.b.evict(ctx, p, s, pass, policy)
+	reason, err := e.evict(ctx, p, s, pass, policy)
 	switch {
 	case err == nil:
 		state.failures = 0
@@ -177,13 +224,13 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *volume.Par
 	case ctx.Err() != nil:
 		return false
 	}
-	state.notBefore = time.Now().Add(clock.Backoff(evictTick, evictBackoffMax, state.failures))
+	state.notBefore = time.Now().Add(clock.Backoff(checkInterval, maxBackoff, state.failures))
 	state.failures++
 	var lasting slog.Attr
 	if state.failures >= evictAlertFailures {
 		lasting = alert.Event()
 	}
-	e.b.opt.Log.Warn("eviction failed; retrying", "partition", p.Path(), "segment", s.Name(), "failures", state.failures, "err", err, lasting)
+	e.Log.Warn("eviction failed; retrying", "partition", p.Path(), "segment", s.Name(), "failures", state.failures, "err", err, lasting)
 	return false
 }
 
@@ -200,120 +247,12 @@ func allowsLaterEvictions(reason layout.Reason) bool {
 // logReachability logs that the store is unreachable, once a minute for all partitions together,
 // and logs once when the store is reachable again.
 func (e *evictor) logReachability(reachable bool) {
-	switch log := e.b.opt.Log; {
-	case reachable && !e.unreachableLogged.IsZero() && e.b.volume.StoreCheck.Err() == nil:
+	switch log := e.Log; {
+	case reachable && !e.unreachableLogged.IsZero() && e.Volume.StoreCheck.Err() == nil:
 		log.Info("the store is reachable again; evictions resume")
 		e.unreachableLogged = time.Time{}
-	case !reachable && time.Since(e.unreachableLogged) >= evictBackoffMax:
-		log.Warn("eviction failed; retrying when the store is reachable", "err", e.b.volume.StoreCheck.Err())
+	case !reachable && time.Since(e.unreachableLogged) >= maxBackoff:
+		log.Warn("eviction failed; retrying when the store is reachable", "err", e.Volume.StoreCheck.Err())
 		e.unreachableLogged = time.Now()
 	}
-}
-
-// pass is one scan over several partitions. It reads the broker's checkpoints at most once, when
-// they are first needed.
-type pass struct {
-	v       *volume.Volume
-	read    bool
-	bounds  layout.Bounds
-	err     error
-	scanned int // number of segments
-}
-
-func (e *evictor) pass() *pass { return &pass{v: e.b.volume} }
-
-func (p *pass) readBounds() bool {
-	if !p.read {
-		p.bounds, p.err = p.v.Table.Bounds()
-		p.read = true
-	}
-	return p.err == nil
-}
-
-// reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the segment
-// table.
-func (p *pass) reasonLocal(part *volume.Partition, s volume.Segment) layout.Reason {
-	if !p.readBounds() {
-		return status.ReasonBounds
-	}
-	return part.Evictable(s.Start, p.bounds)
-}
-
-// blockedByCheckpoint returns the broker's checkpoint that forbids the eviction, or "" if there is
-// none.
-func (p *pass) blockedByCheckpoint(part *volume.Partition, s volume.Segment) layout.Reason {
-	if !p.readBounds() {
-		return status.ReasonBounds
-	}
-	return part.BlockedBy(p.bounds, s.Next)
-}
-
-// lockEviction waits until no other goroutine is evicting f, and locks f. The evictor and each
-// EvictNow call process the same segments, and without the lock the slower caller would mistake the
-// other's work for a change of the segment.
-func (b *Background) lockEviction(ctx context.Context, f *volume.File) (unlock func(), err error) {
-	ended := make(chan struct{})
-	for {
-		other, taken := b.evicting.LoadOrStore(f, ended)
-		if !taken {
-			return func() {
-				b.evicting.Delete(f)
-				close(ended)
-			}, nil
-		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// evict evicts a segment, or returns why it stays local. It checks the segment table first, so that
-// nothing is opened or flushed for a segment that must stay.
-func (b *Background) evict(ctx context.Context, p *volume.Partition, s volume.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
-	unlock, err := b.lockEviction(ctx, s.File)
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	// The segment may have been evicted and rehydrated since the caller selected it, so the checks
-	// use its current state. An eviction or a rehydration may have been interrupted.
-	if state := s.File.State(); state != volume.Evicting && state != volume.Rehydrating {
-		switch reason := cmp.Or(pass.reasonLocal(p, s), b.riskReason(p)); reason {
-		case "":
-		case status.ReasonRemote:
-			return "", nil // another goroutine has evicted it
-		default:
-			return reason, nil
-		}
-	}
-	if policy == keepRehydrated && time.Now().Before(keptUntil(s)) {
-		return status.ReasonRetention, nil
-	}
-
-	evict := b.volume.Transfers.Evict
-	if policy == evictOnRequest {
-		evict = b.volume.Transfers.EvictOnRequest
-	}
-	err = evict(ctx, p, s)
-
-	var refused *volume.Refused
-	switch {
-	case err == nil:
-		b.losses.forget(p)
-		b.opt.Metrics.Evicted(s.Record.Size)
-		b.opt.Log.Debug("evicted", "partition", p.Path(), "segment", s.Name(), "bytes", s.Record.Size)
-		return "", nil
-	case errors.Is(err, ownership.ErrNotOwner):
-		b.learnedNotOwner(err)
-		return "", err
-	case !errors.As(err, &refused):
-		return "", err
-	case refused.Reason == status.ReasonRemote, s.File.State() == volume.Remote:
-		return "", nil
-	case refused.Reason == status.ReasonLost:
-		b.losses.add(p, s.File)
-	}
-	return refused.Reason, nil
 }

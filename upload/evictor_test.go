@@ -164,7 +164,7 @@ func TestEvictionFailureIsTriedAgain(t *testing.T) {
 			t.Errorf("%d tries in ten minutes", n)
 		}
 		back.Store(true)
-		w.after(evictBackoffMax + evictTick)
+		w.after(maxBackoff + checkInterval)
 		w.want("a-0", "rrl")
 	})
 }

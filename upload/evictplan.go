@@ -14,7 +14,7 @@ import (
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
 func (r *request) due(p *volume.Partition, segs []volume.Segment, partitions int, untiered layout.Reason, now time.Time) []volume.Segment {
-	rule, keeps := r.b.rule(p)
+	rule, keeps := r.e.rule(p)
 	var due []volume.Segment
 	if untiered == "" {
 		candidates, _ := withoutRehydrated(slices.Clone(segs), now)
@@ -36,18 +36,18 @@ func (r *request) due(p *volume.Partition, segs []volume.Segment, partitions int
 	return due
 }
 
-// PlanEviction predicts the result of [Background.EvictNow] from the broker's checkpoints and the
+// PlanEviction predicts the result of [Evictor.EvictNow] from the broker's checkpoints and the
 // last upload attempts. It changes nothing and sends no request to the store, so Uploaded may
 // include segments that turn out to be shared.
-func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
-	r, err := b.newRequest(ctx)
+func (e *evictor) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
+	r, err := e.newRequest(ctx)
 	if err != nil {
 		return r.result, err
 	}
 	r.repairAll(ctx, topics, true)
 
 	r.collect(topics, all)
-	pass := &pass{v: b.volume}
+	pass := e.pass()
 	for _, t := range r.targets {
 		r.predict(t, pass)
 	}
@@ -57,7 +57,7 @@ func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool,
 // predict counts what advance would do with a target.
 func (r *request) predict(t *target, pass *pass) {
 	segs := t.p.Segments()
-	r.noteCause(t.p, r.b.uploader.lastError(t.p))
+	r.noteCause(t.p, r.e.uploads.lastError(t.p))
 	var floor, behind layout.Reason // set once an earlier segment is not uploaded, or stays local
 	quarantined := slices.IndexFunc(segs, func(s volume.Segment) bool { return s.State == volume.Quarantined })
 	failing := false
@@ -71,18 +71,18 @@ func (r *request) predict(t *target, pass *pass) {
 		}
 		var why layout.Reason
 		if s.State == volume.Local {
-			why = r.b.uploader.reasonLocal(t.p, s)
+			why = r.e.uploads.reasonLocal(t.p, s)
 			switch {
 			case !slices.Contains([]layout.Reason{status.ReasonNotYet, status.ReasonStaggered, status.ReasonElsewhere}, why):
 				floor = status.ReasonFloor
 				failing = failing || why == status.ReasonFailing
-			case !failing && r.b.unreachableReason() == "":
+			case !failing && r.e.unreachableReason() == "":
 				r.countUploaded(w.bytes, why == status.ReasonElsewhere)
 				why = ""
 			}
 		}
-		why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), r.b.riskReason(t.p), archived(s),
-			r.b.unreachableReason(), behind)
+		why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), r.e.riskReason(t.p), archived(s),
+			r.e.unreachableReason(), behind)
 		if why == "" {
 			r.result.Evicted.add(w.bytes)
 			continue
@@ -92,14 +92,4 @@ func (r *request) predict(t *target, pass *pass) {
 			behind = status.ReasonBehind
 		}
 	}
-}
-
-// lastError returns the error of a partition's last upload, or nil if that succeeded.
-func (u *uploader) lastError(p *volume.Partition) error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if q := u.queues[p]; q != nil && q.failures > 0 {
-		return q.lastErr
-	}
-	return nil
 }

@@ -210,7 +210,7 @@ func TestEmptySegment(t *testing.T) {
 		if s := w.b.Status(); s.Segments["uploaded"] != 3 || s.UploadLagBytes != 0 || s.UploadsQueued != 0 {
 			t.Errorf("status %+v", s)
 		}
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rlrl")
 		if len(r.Stayed) != 1 || r.Stayed[status.ReasonActive].Segments != 1 {

@@ -29,7 +29,7 @@ func (c *flowCounters) noteFinished(r result) {
 // uploads and the users of [Background.Throttle] together use up the bandwidth limit.
 func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	u := b.uploader
-	atBandwidth = b.options().Bandwidth != Unlimited && u.limiter.Tokens() < float64(u.limiter.Burst())/2
+	atBandwidth = b.options().Bandwidth != NoRateLimit && u.limiter.Tokens() < float64(u.limiter.Burst())/2
 	s.Limit = u.currentLimit(time.Now())
 	s.WaitsForDisk = b.volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) && u.active() > 0
 	if s.WaitsForDisk {
@@ -41,7 +41,7 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	s.Read = b.volume.Transfers.VerifiedBytes()
 	s.Sent = u.flow.sent.Load()
 	finished := u.flow.finished.Load()
-	sealed, active := b.unuploadedBytes()
+	sealed, active := u.unuploadedBytes()
 	s.Waiting = sealed
 	s.Due = finished + sealed
 	s.Written = s.Due + active
@@ -57,9 +57,9 @@ func (u *uploader) isIdle() bool {
 
 // unuploadedBytes returns the size of the tiered partitions' segments that have no upload.
 // Uncommitted segments count as active, because they are no backlog of the uploads.
-func (b *Background) unuploadedBytes() (sealed, active int64) {
-	for _, p := range b.volume.Table.Partitions() {
-		if b.untieredReason(p) != "" {
+func (u *uploader) unuploadedBytes() (sealed, active int64) {
+	for _, p := range u.b.volume.Table.Partitions() {
+		if u.b.opt.Retention.untieredReason(p) != "" {
 			continue
 		}
 		for _, s := range p.NotUploaded() {
@@ -68,7 +68,7 @@ func (b *Background) unuploadedBytes() (sealed, active int64) {
 			}
 			switch use, err := s.File.Usage(); {
 			case err != nil: // the broker has deleted the segment
-			case s.Active || b.uploader.isUncommitted(p, s):
+			case s.Active || u.isUncommitted(p, s):
 				active += use.Size
 			default:
 				sealed += use.Size

@@ -86,14 +86,14 @@ func forkAndDelete(w *world, staging []*world, before []string) {
 		return nil
 	})
 	for _, c := range staging {
-		w.do(c.b.TakeOwnership(w.t.Context(), false))
+		w.do(c.b.Gate.TakeOwnership(w.t.Context(), false))
 	}
 	w.after(3 * time.Hour)
 	if w.tier.Share.Group != "" {
 		w.wantShared("forked", "b-0", 3, 18)
 	}
 	for _, c := range staging {
-		if kept := c.b.HousekeepingResult(); kept.Swept.IsZero() || kept.Missing > 0 {
+		if kept := c.b.Housekeeper.HousekeepingResult(); kept.Swept.IsZero() || kept.Missing > 0 {
 			w.t.Errorf("a fork's housekeeping: %+v", kept)
 		}
 		c.deleteFirst("b-0", 4)

@@ -23,7 +23,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 		w.fill("a-0", 2)
 		w.tier.DirtyCap = 1 << 20
 		w.open()
-		w.b.Pause()
+		w.b.Gate.Pause()
 		eaten := filepath.Join(disk, "eaten")
 		w.do(tiertest.Fill(eaten))
 		failed := false
@@ -39,7 +39,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 			t.Fatalf("full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}
 		w.do(os.Remove(eaten))
-		w.after(2 * evictTick)
+		w.after(2 * checkInterval)
 		if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
 			t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}

@@ -12,8 +12,9 @@ import (
 // collector is the garbage collector. It deletes, in batches, the objects of tombstones whose grace
 // period has ended.
 type collector struct {
-	b      *Background
-	wakeup wakeup
+	Env
+	batch   int
+	prepare func(context.Context) error
 
 	failures int
 	logged   time.Time
@@ -22,11 +23,18 @@ type collector struct {
 // gcMinInterval is the minimum interval between two passes that are triggered by closed files.
 const gcMinInterval = 500 * time.Millisecond
 
-func (r *collector) run(ctx context.Context) {
-	v := r.b.volume
+// newCollector returns a collector that deletes the objects of up to batch uploads at a time. It calls
+// prepare before the first deletion of each pass, and deletes nothing if that fails.
+func newCollector(env Env, batch int, prepare func(context.Context) error) *collector {
+	return &collector{Env: env, batch: batch, prepare: prepare}
+}
+
+// run deletes the objects that become due, until ctx ends.
+func (c *collector) run(ctx context.Context) {
+	v := c.Volume
 	pace := pacer{every: gcMinInterval}
 	for {
-		next := earlier(r.pass(ctx), r.repairCopies(ctx))
+		next := earlier(c.pass(ctx), c.repairCopies(ctx))
 		pace.handled(0)
 		for again := false; !again; {
 			events, later := pace.events(v.Deletions.C())
@@ -35,7 +43,7 @@ func (r *collector) run(ctx context.Context) {
 				return
 			case <-events:
 				again = true
-			case <-r.wakeup:
+			case <-c.Gate.deletions:
 				again = true
 			case <-timerAt(earlier(next, later)):
 				again = !next.IsZero() && !time.Now().Before(next)
@@ -46,60 +54,60 @@ func (r *collector) run(ctx context.Context) {
 
 // repairCopies repairs the segments whose upload a reader found unusable, and returns when to
 // continue, or zero if that is unknown. It runs in this loop because it also releases references.
-func (r *collector) repairCopies(ctx context.Context) time.Time {
-	if r.b.volume.Scanner.Remaining() > 0 || !r.b.mayAct() {
+func (c *collector) repairCopies(ctx context.Context) time.Time {
+	if c.Volume.Scanner.Remaining() > 0 || !c.Gate.mayAct() {
 		return time.Time{}
 	}
-	return r.b.volume.Repairer.Repair(ctx, time.Now())
+	return c.Volume.Repairer.Repair(ctx, time.Now())
 }
 
 // pass deletes all objects that are due, and returns when the next deletion is due, or zero if that
-// is unknown.
-func (r *collector) pass(ctx context.Context) time.Time {
-	if r.b.volume.Scanner.Remaining() > 0 { // the volume wakes the loop once it has read all markers
+// is unknown. It must not be called while Run runs.
+func (c *collector) pass(ctx context.Context) time.Time {
+	if c.Volume.Scanner.Remaining() > 0 { // the volume wakes the loop once it has read all markers
 		return time.Time{}
 	}
-	if r.b.mayDelete() {
-		if err := r.b.volume.Renewer.Renew(ctx); err != nil {
-			return r.failed(ctx, err)
+	if c.Gate.mayDelete() {
+		if err := c.Volume.Renewer.Renew(ctx); err != nil {
+			return c.failed(ctx, err)
 		}
 	}
 	prepared := false
-	for ctx.Err() == nil && r.b.mayDelete() {
-		due, next := r.b.volume.Deletions.Due(time.Now(), r.b.opt.DeleteBatch)
+	for ctx.Err() == nil && c.Gate.mayDelete() {
+		due, next := c.Volume.Deletions.Due(time.Now(), c.batch)
 		if len(due) == 0 {
-			alert.Clear(r.b.opt.Log, "deletion")
+			alert.Clear(c.Log, "deletion")
 			return next
 		}
 		if !prepared {
-			if err := r.b.manifests.Load().writeOverdue(ctx); err != nil {
-				return r.failed(ctx, err)
+			if err := c.prepare(ctx); err != nil {
+				return c.failed(ctx, err)
 			}
 			prepared = true
 			continue // the volume may have been paused meanwhile
 		}
-		n, err := r.b.volume.Collector.Collect(ctx, due)
-		r.b.opt.Metrics.GarbageCollected(n)
+		n, err := c.Volume.Collector.Collect(ctx, due)
+		c.Metrics.GarbageCollected(n)
 		if err != nil {
-			return r.failed(ctx, err)
+			return c.failed(ctx, err)
 		}
-		r.failures = 0
+		c.failures = 0
 	}
 	return time.Time{} // Resume and a change of the owner wake the loop
 }
 
-func (r *collector) failed(ctx context.Context, err error) time.Time {
+func (c *collector) failed(ctx context.Context, err error) time.Time {
 	if ctx.Err() != nil {
 		return time.Time{}
 	}
 	if errors.Is(err, ownership.ErrNotOwner) {
-		r.b.learnedNotOwner(err)
+		c.Gate.learnedNotOwner(err)
 		return time.Time{}
 	}
-	if r.failures == 0 || time.Since(r.logged) >= logEvery {
-		r.b.opt.Log.Warn("cannot delete objects; retrying", "failures", r.failures+1, "err", err, alert.Ongoing("deletion"))
-		r.logged = time.Now()
+	if c.failures == 0 || time.Since(c.logged) >= logEvery {
+		c.Log.Warn("cannot delete objects; retrying", "failures", c.failures+1, "err", err, alert.Ongoing("deletion"))
+		c.logged = time.Now()
 	}
-	r.failures++
-	return time.Now().Add(backoff(r.failures-1, r.b.opt.BackoffMax))
+	c.failures++
+	return time.Now().Add(backoff(c.failures-1, c.BackoffMax))
 }

@@ -50,8 +50,8 @@ func TestGCWaits(t *testing.T) {
 		hold func(w *world) (release func())
 	}{
 		{"for Resume", func(w *world) func() {
-			w.b.Pause()
-			return w.b.Resume
+			w.b.Gate.Pause()
+			return w.b.Gate.Resume
 		}},
 		{"for the store", func(w *world) func() {
 			w.store.SetHook(func(_ context.Context, op, _ string) error {

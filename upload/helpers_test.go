@@ -63,7 +63,7 @@ func (n *network) send(ctx context.Context, body io.ReaderAt, size int64) error 
 		n.maxIdle = max(n.maxIdle, time.Since(began))
 		n.sent += int64(got)
 		n.free = later(n.free, time.Now()).Add(timeFor(int64(got), n.total))
-		ownLimit := later(arrivals[3], time.Now()).Add(timeFor(int64(got), cmp.Or(n.perRequest, Unlimited)))
+		ownLimit := later(arrivals[3], time.Now()).Add(timeFor(int64(got), cmp.Or(n.perRequest, NoRateLimit)))
 		arrivals = [4]time.Time{arrivals[1], arrivals[2], arrivals[3], later(n.free, ownLimit)}
 		n.mu.Unlock()
 		sleepUntil(arrivals[0])

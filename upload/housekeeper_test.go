@@ -217,7 +217,7 @@ func TestHousekeepingFails(t *testing.T) {
 		if active := alert.Active(w.opt.Log); len(active) > 0 {
 			t.Errorf("the alerts after a successful pass are %+v", active)
 		}
-		if h := w.b.HousekeepingResult(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
+		if h := w.b.Housekeeper.HousekeepingResult(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
 			t.Errorf("%d passes, %+v", w.passes(), h)
 		}
 	})

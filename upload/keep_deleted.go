@@ -17,28 +17,28 @@ const removalDelay = time.Second
 
 // keepDeleted uploads the manifests of the partitions and segments that the broker has removed, and
 // deletes them when their period is over.
-func (b *Background) keepDeleted(ctx context.Context) {
-	if b.volume.Scanner.Wait(ctx) != nil {
+func (k *housekeeper) keepDeleted(ctx context.Context) {
+	if k.Volume.Scanner.Wait(ctx) != nil {
 		return
 	}
-	keeper := b.volume.Deleted
+	keeper := k.Volume.Deleted
 	for failures := 0; ; {
-		changed := b.changed.wait()
+		changed := k.Gate.changed.wait()
 		var next time.Time
 		var err error
-		if b.mayDelete() {
-			next, err = b.syncKept(ctx)
+		if k.Gate.mayDelete() {
+			next, err = k.syncKept(ctx)
 		}
-		keeper.ReportMissing(b.volume.Disk.Root)
+		keeper.ReportMissing(k.Volume.Disk.Root)
 		switch {
 		case err == nil || ctx.Err() != nil:
 			failures = 0
-			alert.Clear(b.opt.Log, "deleted topics")
+			alert.Clear(k.Log, "deleted topics")
 		case errors.Is(err, ownership.ErrNotOwner):
-			b.learnedNotOwner(err)
+			k.Gate.learnedNotOwner(err)
 		default:
 			if failures == 0 {
-				b.opt.Log.Warn("cannot update the manifests of deleted topics; retrying", "err", err, alert.Ongoing("deleted topics"))
+				k.Log.Warn("cannot update the manifests of deleted topics; retrying", "err", err, alert.Ongoing("deleted topics"))
 			}
 			next = time.Now().Add(backoff(failures, keepDeletedBackoffMax))
 			failures++
@@ -61,8 +61,8 @@ func (b *Background) keepDeleted(ctx context.Context) {
 }
 
 // syncKept runs a pass of the keeper, also if the search for earlier removals fails.
-func (b *Background) syncKept(ctx context.Context) (next time.Time, err error) {
-	resumeErr := b.volume.Resume(ctx)
-	next, err = b.volume.Deleted.Sync(ctx)
+func (k *housekeeper) syncKept(ctx context.Context) (next time.Time, err error) {
+	resumeErr := k.Volume.Resume(ctx)
+	next, err = k.Volume.Deleted.Sync(ctx)
 	return next, errors.Join(resumeErr, err)
 }

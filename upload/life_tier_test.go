@@ -90,7 +90,7 @@ func (m *life) segment(t *rapid.T, ok func(volume.Segment) bool) (*volume.Partit
 // the queue has nothing to do now.
 func (m *life) uploadNext(p *volume.Partition) bool {
 	u := m.b.uploader
-	if !m.b.mayAct() {
+	if !m.b.Gate.mayAct() {
 		return false
 	}
 	m.background("look", func() error { u.refresh(p, true, u.watermarks()); return nil })
@@ -223,12 +223,12 @@ func (m *life) evictAfterLocalGap(t *rapid.T) {
 }
 
 func (m *life) evictByRule(r Rule) {
-	m.b.opt.Retention.For = func(string) Rule { return r }
+	m.retention.For = func(string) Rule { return r }
 	m.background("evict by rule", func() error {
-		m.b.evictor.changed(context.Background(), m.v.Table.Partitions())
+		m.b.Evictor.scanChanged(context.Background(), m.v.Table.Partitions())
 		return nil
 	})
-	m.b.opt.Retention.For = keepAll().For
+	m.retention = keepAll()
 }
 
 // tierOut evicts every evictable segment.

@@ -48,6 +48,7 @@ type life struct {
 	cacheLocation int // of the cache
 	v             *volume.Volume
 	b             *Background
+	retention     Retention // supplies the rules of b
 	logs          syncBuffer
 
 	storeFault         int
@@ -219,8 +220,10 @@ func (m *life) start() {
 		Root: m.root, Store: bucket.Plain(m.store), Cache: m.cache, Prefix: "p", DeleteGrace: lifeGrace, Log: bugtest.Fatal(log), Step: m.step, Layout: "kafka",
 	})
 	m.must("start", err)
+	m.retention = keepAll()
+	current := Retention{For: func(topic string) Rule { return m.retention.For(topic) }}
 	m.b = New(complete(Options{
-		Volume: m.v, Store: bucket.Plain(m.store), Log: log, Retention: keepAll(), ConditionalWrites: true,
+		Volume: m.v, Store: bucket.Plain(m.store), Log: log, Retention: current, ConditionalWrites: true,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 		Disk:     func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
 	}))

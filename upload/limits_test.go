@@ -12,7 +12,7 @@ func TestRateOfRunningUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimiter(minPiece)
 		r := throttle(t.Context(), l, bytes.NewReader(make([]byte, 100*minPiece)))
-		time.AfterFunc(10*time.Second, func() { setRate(l, Unlimited) })
+		time.AfterFunc(10*time.Second, func() { setRate(l, NoRateLimit) })
 		began := time.Now()
 		if n, err := r.ReadAt(make([]byte, 100*minPiece), 0); n != 100*minPiece || err != nil {
 			t.Errorf("%d bytes, %v", n, err)

@@ -195,7 +195,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
-	if !m.b.mayAct() || m.b.volume.Scanner.Remaining() > 0 { // the volume manifest must list all partitions
+	if !m.b.Gate.mayAct() || m.b.volume.Scanner.Remaining() > 0 { // the volume manifest must list all partitions
 		return false
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -421,7 +421,7 @@ func digestOf(m any) uint64 {
 func (m *Manifests) report(ctx context.Context, err error) {
 	switch {
 	case errors.Is(err, ownership.ErrNotOwner):
-		m.b.learnedNotOwner(err)
+		m.b.Gate.learnedNotOwner(err)
 	case err != nil && ctx.Err() == nil && !m.failing:
 		m.failing = true
 		m.b.opt.Log.Warn("cannot write manifests; retrying. If this disk is lost meanwhile, a restore needs more requests to the store", "err", err, alert.Ongoing("manifests"))

@@ -78,7 +78,7 @@ func (m *Manifests) awaitRound(ctx context.Context, delay time.Duration) bool {
 
 // settle writes the postponed manifests of the partitions that have settled.
 func (m *Manifests) settle(ctx context.Context) {
-	if !m.b.mayAct() || m.b.volume.Scanner.Remaining() > 0 || m.b.volume.Resume(ctx) != nil {
+	if !m.b.Gate.mayAct() || m.b.volume.Scanner.Remaining() > 0 || m.b.volume.Resume(ctx) != nil {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)

@@ -18,8 +18,8 @@ import (
 func TestManifestPrecedesDeletion(t *testing.T) {
 	for name, interrupt := range map[string]func(*world) (resume func()){
 		"pause": func(w *world) func() {
-			w.b.Pause()
-			return w.b.Resume
+			w.b.Gate.Pause()
+			return w.b.Gate.Resume
 		},
 		"outage": func(w *world) func() {
 			w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })

@@ -152,7 +152,7 @@ func TestFlushManifests(t *testing.T) {
 		if parts, _ := w.stored(); len(parts["a-0"].Records) != 2 {
 			t.Errorf("an interval after a deletion the store has %+v", parts)
 		}
-		w.b.Pause()
+		w.b.Gate.Pause()
 		if m.Flush(ctx) {
 			t.Error("a paused volume reports that it has written its manifests")
 		}

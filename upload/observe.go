@@ -15,35 +15,35 @@ const firstObservation = time.Minute
 
 // observe calls pass once per housekeeping interval, while this mount is the owner and the store is
 // reachable. After a failure, Status continues to report the previous results.
-func (b *Background) observe(ctx context.Context, subject string, timeout time.Duration, pass func(context.Context) error) {
-	opt := b.opt.Housekeeping
+func (k *housekeeper) observe(ctx context.Context, subject string, timeout time.Duration, pass func(context.Context) error) {
+	opt := k.opt
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for wait := min(opt.Interval, firstObservation); clock.Sleep(ctx, wait); wait = opt.Interval {
-		if _, unreachable := b.opt.Unreachable(); unreachable || b.volume.Owner.Err() != nil {
+		if _, unreachable := k.Unreachable(); unreachable || k.Volume.Owner.Err() != nil {
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, timeout)
 		err := pass(try)
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			b.opt.Log.Info("part of the status is out of date; a later pass retries", "part", subject, "err", err)
+			k.Log.Info("part of the status is out of date; a later pass retries", "part", subject, "err", err)
 		}
 	}
 }
 
 // observeSharing keeps the ratio in [status.Shared] up to date.
-func (b *Background) observeSharing(ctx context.Context) {
-	b.observe(ctx, "sharing ratio", 2*time.Minute, func(ctx context.Context) error {
-		return b.redundancy.Pass(ctx, b.opt.Housekeeping.Store, b.volume)
+func (k *housekeeper) observeSharing(ctx context.Context) {
+	k.observe(ctx, "sharing ratio", 2*time.Minute, func(ctx context.Context) error {
+		return k.redundancy.Pass(ctx, k.opt.Store, k.Volume)
 	})
 }
 
 // observeVolumes keeps [status.Status.SilentVolumes] up to date. A pass may list the whole store.
-func (b *Background) observeVolumes(ctx context.Context) {
-	b.observe(ctx, "silent volumes", 6*time.Hour, func(ctx context.Context) error {
-		opt, owner := b.opt.Housekeeping, b.volume.Owner
-		return b.silent.Pass(ctx, silent.Options{
-			Store: opt.Store, Prefix: opt.Prefix, SharePrefix: cmp.Or(b.volume.Member.Sharing.Prefix, opt.Prefix),
+func (k *housekeeper) observeVolumes(ctx context.Context) {
+	k.observe(ctx, "silent volumes", 6*time.Hour, func(ctx context.Context) error {
+		opt, owner := k.opt, k.Volume.Owner
+		return k.silent.Pass(ctx, silent.SilentOptions{
+			Store: opt.Store, Prefix: opt.Prefix, SharePrefix: cmp.Or(k.Volume.Member.Sharing.Prefix, opt.Prefix),
 			Self: owner.Identity().Name, StoreTime: owner.StoreTime, Restart: opt.Interval,
 		})
 	})

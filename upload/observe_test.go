@@ -112,7 +112,7 @@ func TestSharingRatioWhileStaggered(t *testing.T) {
 		all := finishTogether(w, 1, 40)
 		for _, p := range all {
 			defer p.close()
-			p.b.Resume()
+			p.b.Gate.Resume()
 		}
 		for range 15 {
 			w.after(20 * time.Second)
@@ -177,7 +177,7 @@ func TestStatusListsStrays(t *testing.T) {
 		w.commit(map[string]uint64{"a-0": 1000, "a-1": 1000})
 		w.open()
 		w.after(time.Minute)
-		_, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rrul")
 		if s := w.b.Status(); len(s.Strays) != 0 {

@@ -121,12 +121,6 @@ func (u *uploader) refused(r result, why layout.Reason) {
 	}
 }
 
-// awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
-// repair it.
-func awaitsCheckpoint(why layout.Reason) bool {
-	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == status.ReasonBounds
-}
-
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
 // it, rejects as too large or too slow. It is long because an operator has to change a setting there,
 // and each try may transfer the whole segment.
@@ -181,87 +175,6 @@ func (u *uploader) failed(r result) {
 func (u *uploader) isFailing(q *partitionQueue) bool {
 	isObsolete := !q.failsAlone && u.succeededAt.After(q.lastFailure)
 	return q.failures > 0 && !isObsolete
-}
-
-// makeUrgent gives a partition priority over the others for urgentTime.
-func (u *uploader) makeUrgent(p *volume.Partition) {
-	now := time.Now()
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	q := u.queues[p]
-	if q == nil {
-		return
-	}
-	if !q.urgentUntil.After(now) {
-		u.wakeup.wake()
-	}
-	q.urgentUntil = now.Add(urgentTime)
-	u.skipStaggerLocked(q, now)
-	for _, a := range q.running {
-		a.urgency.Raise(objstore.DiskPressure) // the uplink sees it at the probe's next tick
-	}
-}
-
-// reasonLocal returns why a sealed segment is not uploaded yet.
-func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Reason {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.uncommitted.includes(p, s) {
-		return u.uncommittedReason()
-	}
-	q := u.queues[p]
-	if q == nil {
-		return status.ReasonNotYet
-	}
-	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
-		return r.reason
-	}
-	switch {
-	case q.waiting == 0 || q.next.Start != s.Start:
-		return status.ReasonNotYet
-	case u.isFailing(q):
-		return status.ReasonFailing
-	case q.refused != "" && !q.isRunning(s):
-		return q.refused
-	}
-	return status.ReasonNotYet
-}
-
-// shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
-// stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
-// or if s has been refused or uncommitted for the duration timeout. The failure of an earlier try
-// counts only after timeout, because its cause may be an outage that is over. Failures that may be bad
-// luck do not count.
-func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
-	if u.isUncommitted(p, s) {
-		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
-		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
-	}
-
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	q := u.queues[p]
-	if q == nil {
-		return "", false
-	}
-	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
-		return r.reason, r.until.IsZero() // the other volume will soon upload it or leave it to this volume
-	}
-	switch {
-	case q.waiting == 0 || q.next.Start != s.Start:
-		return "", false
-	case q.lastFailure.After(since) && u.b.mayBeBadLuck(q.lastErr, q.lastFailure.Sub(later(q.failingSince, since))):
-		return status.ReasonFailing, false
-	case q.lastFailure.After(since):
-		return status.ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
-	case q.refused != "":
-		from := q.refusedSince
-		if from.Before(since) {
-			from = since
-		}
-		return q.refused, time.Since(from) >= timeout
-	}
-	return "", false
 }
 
 // stall returns the duration and the error of the partition whose uploads have been failing

@@ -13,16 +13,16 @@ import (
 func (e *evictor) relieve(ctx context.Context, disk Disk, high, low int, pass *pass) {
 	// The backlog is counted first. A segment whose upload ends during the evictions would otherwise
 	// count neither as freed nor as waiting.
-	backlog, _ := e.b.unuploadedBytes()
+	backlog, _ := e.uploads.unuploadedBytes()
 
-	table := e.b.volume.Table
+	table := e.Volume.Table
 	freed := e.free(ctx, disk.over(low), pass, func(p *volume.Partition) bool { return !table.Overflows(p) })
 	if freed < disk.over(low) {
 		freed += e.free(ctx, disk.over(low)-freed, pass, table.Overflows)
 	}
 
 	// An outage or a pause does not show that the other partitions are exhausted.
-	couldEvict := ctx.Err() == nil && e.b.mayAct() && e.b.unreachableReason() == ""
+	couldEvict := ctx.Err() == nil && e.Gate.mayAct() && e.unreachableReason() == ""
 	if !couldEvict || freed >= disk.over(high) {
 		return
 	}
@@ -43,22 +43,22 @@ func (e *evictor) endOverflows() {
 		return
 	}
 	for p := range e.partitions {
-		e.b.volume.Table.EndOverflow(p)
+		e.Volume.Table.EndOverflow(p)
 	}
 }
 
 // requestSpace reports whether the disk is above [Retention.DiskHigh], and then wakes the evictor,
 // because the log cleaner can fill the rest before the next tick.
-func (b *Background) requestSpace() (nearlyFull bool) {
-	high := b.options().Retention.DiskHigh
+func (e *evictor) requestSpace() (nearlyFull bool) {
+	high := e.retention.Load().DiskHigh
 	if !retention.EvictsByUsage(high) {
 		return false
 	}
 
-	disk, err := b.opt.Disk()
+	disk, err := e.disk()
 	if err != nil || disk.over(high) <= 0 {
 		return false
 	}
-	b.evictor.wakeup.wake()
+	e.Gate.evictions.wake()
 	return true
 }

@@ -98,7 +98,7 @@ func TestNoOverflow(t *testing.T) {
 		"the rule forbids it":      func(r *table) { r.rule.Store(&retention.Compaction{}) },
 		"eviction by usage is off": func(r *table) { r.b.Tune(Tuning{}) },
 		"tiering was turned off":   func(r *table) { r.do(r.partition("t-0").EndTiering()) },
-		"paused":                   func(r *table) { r.b.Pause() },
+		"paused":                   func(r *table) { r.b.Gate.Pause() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {

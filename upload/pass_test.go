@@ -96,8 +96,8 @@ func (w *passes) pass(ctx context.Context) {
 		w.b.uploader.refresh(p, true, w.b.uploader.watermarks())
 	}
 	w.b.uploader.dispatch(ctx)
-	w.b.evictor.changed(ctx, changed)
-	w.b.evictor.tick(ctx)
+	w.b.Evictor.scanChanged(ctx, changed)
+	w.b.Evictor.tick(ctx)
 }
 
 // What a pass costs depends on what changed, not on how many segments are remote.

@@ -3,9 +3,11 @@ package upload
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 )
@@ -13,20 +15,20 @@ import (
 // evictForSpace evicts the oldest segments of all partitions while the disk is too full. Partitions whose
 // next segment is not uploaded yet become urgent.
 func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
-	r := e.b.options().Retention
+	r := e.retention.Load()
 	high := retention.PressurePercent(r.DiskHigh)
 	enabled := retention.EvictsByUsage(r.DiskHigh) // otherwise the usage only ends a suspension
 	if !enabled && r.Risk == nil {
 		e.underPressure.Store(false)
 		return
 	}
-	if !e.b.mayAct() {
+	if !e.Gate.mayAct() {
 		return
 	}
-	disk, err := e.b.opt.Disk()
+	disk, err := e.disk()
 	if err != nil {
 		if !e.diskFails {
-			e.b.opt.Log.Warn("cannot determine the disk usage", "err", err)
+			e.Log.Warn("cannot determine the disk usage", "err", err)
 		}
 		e.diskFails = true
 		return
@@ -36,7 +38,7 @@ func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
 	switch {
 	case disk.over(high) > 0:
 		if enabled && !e.underPressure.Load() {
-			e.b.opt.Log.Info("disk usage is above disk_high_percent; evicting the oldest segments", "bytes", disk.over(low))
+			e.Log.Info("disk usage is above disk_high_percent; evicting the oldest segments", "bytes", disk.over(low))
 		}
 		e.underPressure.Store(true)
 	case disk.over(low) <= 0:
@@ -51,11 +53,11 @@ func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
 // directory, regardless of retention. It does so once they occupy half as much space as is free,
 // because the broker copies a whole partition even to a smaller disk.
 func (e *evictor) evictMoving(ctx context.Context, pass *pass) {
-	bytes := e.b.volume.Table.MovingBytes()
-	if bytes == 0 || !e.b.mayAct() {
+	bytes := e.Volume.Table.MovingBytes()
+	if bytes == 0 || !e.Gate.mayAct() {
 		return
 	}
-	disk, err := e.b.opt.Disk()
+	disk, err := e.disk()
 	if err != nil || 2*bytes >= disk.Total-disk.Used {
 		e.free(ctx, bytes, pass, (*volume.Partition).Moving)
 	}
@@ -73,7 +75,7 @@ type candidate struct {
 func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*volume.Partition) bool) (freed int64) {
 	stuck := map[*volume.Partition]bool{}
 	for _, c := range e.candidates(selected) {
-		if freed >= bytes || ctx.Err() != nil || !e.b.mayAct() {
+		if freed >= bytes || ctx.Err() != nil || !e.Gate.mayAct() {
 			break
 		}
 		state := e.partitions[c.p]
@@ -81,7 +83,7 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected fu
 			continue
 		}
 		use, err := c.s.File.Usage()
-		if err != nil || !e.evict(ctx, state, c.p, c.s, pass, evictRehydrated) {
+		if err != nil || !e.tryEvict(ctx, state, c.p, c.s, pass, evictRehydrated) {
 			stuck[c.p] = true
 			continue
 		}
@@ -108,7 +110,7 @@ func (e *evictor) candidates(selected func(*volume.Partition) bool) []candidate 
 				continue
 			}
 			if s.State == volume.Local {
-				e.b.uploader.makeUrgent(p)
+				e.uploads.makeUrgent(p)
 				break
 			}
 			if s.State != volume.Uploaded {
@@ -126,4 +128,28 @@ func (e *evictor) candidates(selected func(*volume.Partition) bool) []candidate 
 		return cmp.Or(a.age.Compare(b.age), cmp.Compare(a.s.Start, b.s.Start))
 	})
 	return out
+}
+
+// Disk is the usage of a disk in bytes, as df computes it. Total excludes the space that is
+// reserved for root.
+type Disk struct{ Used, Total int64 }
+
+// over returns by how many bytes the usage exceeds percent of the disk.
+func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percent) }
+
+func diskOf(fd int) (Disk, error) {
+	disk, err := linux.SpaceOf(fd)
+	if err != nil {
+		return Disk{}, fmt.Errorf("statfs the backing directory: %w", err)
+	}
+	used := disk.Size - disk.Free
+	return Disk{Used: used, Total: used + disk.Available}, nil
+}
+
+// ReportUsage tells the disk's pacer how full the disk is. Run cannot do that, because it may be
+// waiting for the pacer itself.
+func (e *evictor) ReportUsage() {
+	disk, err := e.disk()
+	high := retention.PressurePercent(e.retention.Load().DiskHigh)
+	e.Volume.Pacer.SetUsage(disk.Used, disk.Total, err == nil && disk.over(high) > 0)
 }

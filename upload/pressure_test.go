@@ -55,7 +55,7 @@ func TestPressureMakesUploadsUrgent(t *testing.T) {
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: 95 << 30, Total: 100 << 30}, nil }
 		g := w.blockPuts()
 		w.open()
-		w.after(evictTick + time.Second)
+		w.after(checkInterval + time.Second)
 		w.b.uploader.mu.Lock()
 		for p, l := range w.b.uploader.queues {
 			if !l.urgentUntil.After(time.Now()) {
@@ -94,7 +94,7 @@ func TestPressureTakesTheOldest(t *testing.T) {
 			return Disk{Used: 5000 + excess.Load() - int64(len(evicted)), Total: 10000}, err
 		}
 		w.open()
-		w.after(evictTick)
+		w.after(checkInterval)
 		for _, want := range []map[string]string{
 			{"a-0": "ruul", "b-0": "uul", "c-0": "uul"},
 			{"a-0": "rrul", "b-0": "uul", "c-0": "uul"},
@@ -103,7 +103,7 @@ func TestPressureTakesTheOldest(t *testing.T) {
 			{"a-0": "rrul", "b-0": "rrl", "c-0": "rul"},
 		} {
 			excess.Add(1)
-			w.after(evictTick)
+			w.after(checkInterval)
 			for dir, states := range want {
 				w.want(dir, states)
 			}

@@ -22,13 +22,13 @@ import (
 // ErrNoTopic means that no topic matches the selection.
 var ErrNoTopic = errors.New("no topic matches")
 
-// RehydrateOptions are the options of a rehydration. See [Background.Rehydrate].
+// RehydrateOptions are the options of a rehydration. See [Evictor.Rehydrate].
 type RehydrateOptions struct {
 	Topics func(topic string) bool // nil selects all topics
 	// Off ends tiering for these topics: see [volume.Partition.EndTiering]. If Topics is nil, it also
 	// applies to topics that are created later.
 	Off       bool
-	Bandwidth int64 // in bytes per second; 0 or Unlimited for no limit
+	Bandwidth int64 // in bytes per second; 0 or flow.Unlimited for no limit
 	// Resumed is set if a previous daemon has begun this rehydration. Its segments are unknown, so all
 	// uploaded segments of the topics then stay local for a day.
 	Resumed bool
@@ -76,11 +76,11 @@ const (
 //
 // If Rehydrate fails or ctx ends, the rehydrated segments stay local, and another call continues
 // with the rest.
-func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (RehydrateResult, error) {
-	ctx = b.volume.Pacer.For(ctx, diskpace.Rehydrate)
-	r := &rehydration{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
+func (e *evictor) Rehydrate(ctx context.Context, o RehydrateOptions) (RehydrateResult, error) {
+	ctx = e.Volume.Pacer.For(ctx, diskpace.Rehydrate)
+	r := &rehydration{e: e, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), NoRateLimit))}
 	r.result.Stayed = map[layout.Reason]Amount{}
-	if err := b.awaitScan(ctx); err != nil {
+	if err := e.awaitScan(ctx); err != nil {
 		return r.result, err
 	}
 	parts := r.partitions()
@@ -107,7 +107,7 @@ func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (Rehydra
 	r.countUnavailable(parts)
 	r.progress(0)
 	err := r.rehydrateAll(ctx, segs)
-	b.opt.Log.Info("rehydrated segments", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
+	e.Log.Info("rehydrated segments", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
 	return r.result, err
 }
 
@@ -115,7 +115,7 @@ func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (Rehydra
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
 func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 	if r.o.Topics == nil {
-		if err := backing.SetTieringOff(r.b.volume.Disk.State); err != nil {
+		if err := backing.SetTieringOff(r.e.Volume.Disk.State); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
 		}
 	}
@@ -128,7 +128,7 @@ func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 			r.result.Partitions++
 		}
 	}
-	r.b.opt.Log.Info("tiering has ended for topics; their objects are deleted once their segments are local",
+	r.e.Log.Info("tiering has ended for topics; their objects are deleted once their segments are local",
 		"partitions", len(parts), "future_topics", r.o.Topics == nil)
 	return parts, nil
 }
@@ -136,7 +136,7 @@ func (r *rehydration) endTiering() ([]*volume.Partition, error) {
 // countUnavailable counts the segments that stay remote because they are missing, or because no valid
 // marker identifies their objects.
 func (r *rehydration) countUnavailable(parts []*volume.Partition) {
-	for _, m := range r.b.volume.Damage.Missing() {
+	for _, m := range r.e.Volume.Damage.Missing() {
 		if slices.Contains(parts, m.Partition) {
 			count(r.result.Stayed, status.ReasonDamaged, m.Record.Size)
 		}
@@ -163,7 +163,7 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 	})
 	defer r.watchdog.Stop()
 	g, each := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Housekeeping))
-	slots := r.b.volume.Pacer.NewSlots(diskpace.Rehydrate, rehydrateConcurrency)
+	slots := r.e.Volume.Pacer.NewSlots(diskpace.Rehydrate, rehydrateConcurrency)
 	for _, s := range segs {
 		if each.Err() != nil {
 			break
@@ -183,7 +183,7 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 // partitions returns the partitions of the selected topics, except those that the broker is
 // deleting.
 func (r *rehydration) partitions() []*volume.Partition {
-	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *volume.Partition) bool {
+	return slices.DeleteFunc(r.e.Volume.Table.Partitions(), func(p *volume.Partition) bool {
 		return p.Reason() == layout.Deleted || (r.o.Topics != nil && !r.o.Topics(p.Name().Topic))
 	})
 }
@@ -230,7 +230,7 @@ func (r *rehydration) collect(parts []*volume.Partition) (out []storedSegment) {
 		)
 	})
 	if r.o.Off && r.o.Topics == nil {
-		for _, s := range r.b.volume.Table.RenamedSegments() {
+		for _, s := range r.e.Volume.Table.RenamedSegments() {
 			out = append(out, storedSegment{Segment: s})
 		}
 	}

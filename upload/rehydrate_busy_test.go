@@ -42,7 +42,7 @@ func TestRehydrateWhileBrokerRuns(t *testing.T) {
 			})
 			ended := make(chan error, 1)
 			go func() {
-				_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: off})
+				_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: off})
 				ended <- err
 			}()
 			synctest.Wait()

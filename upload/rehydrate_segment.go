@@ -18,7 +18,7 @@ import (
 
 // rehydration is the state of one Rehydrate call.
 type rehydration struct {
-	b        *Background
+	e        *evictor
 	o        RehydrateOptions
 	limiter  *rate.Limiter
 	watchdog *time.Timer // ends the call unless resetWatchdog keeps resetting it
@@ -35,11 +35,11 @@ const progressInterval = 200 * time.Millisecond
 // checkSpace returns a [*NoSpaceError] if rehydrating the segments would exceed the disk usage
 // limit.
 func (r *rehydration) checkSpace(segs []storedSegment) error {
-	percent := r.b.options().Retention.DiskHigh
+	percent := r.e.retention.Load().DiskHigh
 	if percent <= 0 || percent > 99 {
 		percent = 99
 	}
-	disk, err := r.b.opt.Disk()
+	disk, err := r.e.disk()
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 	if !r.o.Off {
 		return nil
 	}
-	err := r.b.volume.Transfers.ReleaseUpload(ctx, s.File)
-	if r.b.volume.Damage.Has(s.File) {
+	err := r.e.Volume.Transfers.ReleaseUpload(ctx, s.File)
+	if r.e.Volume.Damage.Has(s.File) {
 		r.stayed(s, status.ReasonDamaged)
 		return nil
 	}
@@ -102,7 +102,7 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 // keepLocal treats a local segment as rehydrated. A previous daemon may have rehydrated it for the
 // same command, and retention would otherwise evict it again.
 func (r *rehydration) keepLocal(ctx context.Context, s storedSegment) error {
-	err := r.b.volume.Transfers.RehydrateOnRequest(ctx, s.File, r.pace)
+	err := r.e.Volume.Transfers.RehydrateOnRequest(ctx, s.File, r.pace)
 	if err == nil || s.gone() {
 		return nil
 	}
@@ -145,10 +145,10 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		return r.pace(ctx, n)
 	}
 	for try := 0; ; try++ {
-		err := r.b.volume.Transfers.RehydrateOnRequest(ctx, s.File, pace)
+		err := r.e.Volume.Transfers.RehydrateOnRequest(ctx, s.File, pace)
 		if err == nil {
 			r.progress(s.Record.Size - received)
-			r.b.opt.Log.Debug("rehydrated a segment", "segment", s.String(), "bytes", s.Record.Size)
+			r.e.Log.Debug("rehydrated a segment", "segment", s.String(), "bytes", s.Record.Size)
 			return "", nil
 		}
 		r.progress(-received)
@@ -168,14 +168,14 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		case linux.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
-			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)
+			r.e.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)
 			return status.ReasonUnreadable, nil
 		case time.Since(since) >= rehydrateTimeout:
 			return "", fmt.Errorf("%s: the store has been failing for %v: %w", s, rehydrateTimeout, err)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(backoff(try, r.b.opt.BackoffMax)):
+		case <-time.After(backoff(try, r.e.BackoffMax)):
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (w *world) evicted(partitions ...string) {
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
 	}
 	w.open()
-	_, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+	_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 	w.do(err)
 	for _, p := range partitions {
 		w.want(p, "rrrl")
@@ -59,7 +59,7 @@ func TestRehydrateOldestFirst(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
 
 		var stems []string
 		for _, second := range slices.Sorted(maps.Keys(waves)) {
@@ -78,7 +78,7 @@ func TestRehydrate(t *testing.T) {
 		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }
 		w.evicted("a-0", "b-0")
 		var done, total int64
-		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
 		w.do(err)
 		three := Amount{3, 3 * segmentSize}
 		if r.Back != three || r.GivenUp.Segments != 0 || len(r.Stayed) != 0 || done != total || total != three.Bytes {
@@ -119,7 +119,7 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 		}
 		p := w.partition("a-0")
 		err := w.v.Transfers.Evict(w.t.Context(), p, p.Segments()[1])
-		r, backErr := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
+		r, backErr := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
 		close(resume)
 		if err != nil || backErr != nil || r.Back.Segments != 1 {
 			t.Errorf("eviction: %v; rehydration: %+v, %v", err, r, backErr)
@@ -136,7 +136,7 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 func TestRehydrateOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "b-0")
-		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: true})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: true})
 		w.do(err)
 		if r.Back.Segments != 3 || r.GivenUp.Segments != 3 || r.Partitions != 1 {
 			t.Errorf("%+v", r)
@@ -162,7 +162,7 @@ func TestRehydrateOff(t *testing.T) {
 		w.do(w.v.Close())
 		w.open()
 		w.after(time.Minute)
-		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
+		_, err = w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "llll")
 		if why := w.partition("a-1").Reason(); why != status.ReasonTieringOff {
@@ -190,7 +190,7 @@ func TestRehydrateNoSpace(t *testing.T) {
 		w.opt.Retention.DiskHigh = 90
 		w.evicted("a-0")
 		used.Store(total/100*90 - 2*segmentSize)
-		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
 		var noSpace *NoSpaceError
 		if !errors.As(err, &noSpace) || *noSpace != (NoSpaceError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
 			t.Errorf("%v", err)
@@ -216,14 +216,14 @@ func TestRehydrateInterrupted(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := w.b.Rehydrate(ctx, RehydrateOptions{Off: true}); !errors.Is(err, context.Canceled) {
+		if _, err := w.b.Evictor.Rehydrate(ctx, RehydrateOptions{Off: true}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%v", err)
 		}
 		w.store.SetHook(nil)
 		if s := w.states("a-0"); s[2] != 'r' {
 			t.Errorf("segments are %s", s)
 		}
-		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
 		w.do(err)
 		w.want("a-0", "llll")
 		if r.Back.Segments < 1 {
@@ -246,13 +246,13 @@ func TestRehydrateFailures(t *testing.T) {
 			}
 			return nil
 		})
-		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
 		if want := map[layout.Reason]Amount{status.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
-		if _, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {
+		if _, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -269,7 +269,7 @@ func TestRehydrateKeepsLocalSegments(t *testing.T) {
 		w.after(time.Minute)
 		w.want("a-0", "uuul")
 
-		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Resumed: true})
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Resumed: true})
 		w.do(err)
 
 		w.after(3 * time.Hour)

@@ -2,16 +2,18 @@ package upload
 
 import (
 	"cmp"
-	"fmt"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/metrics/status"
 )
+
+// Unlimited is the size or age that means no limit.
+const Unlimited int64 = math.MaxInt64
 
 // Retention configures which segments stay local.
 type Retention struct {
@@ -28,7 +30,7 @@ type Retention struct {
 	DiskHigh, DiskLow int
 	// Risk returns a reason such as [status.ReasonAtRisk] or [status.ReasonInDoubt] for a topic
 	// whose copy in the store cannot be relied on, and "" otherwise. It restricts every eviction, also
-	// by [Background.EvictNow]. It is called often and from several goroutines.
+	// by [Evictor.EvictNow]. It is called often and from several goroutines.
 	Risk func(topic string) layout.Reason
 }
 
@@ -47,8 +49,8 @@ type Rule struct {
 }
 
 // rule returns the local retention of a partition, and the reason for the segments that it keeps.
-func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) {
-	r := &b.opt.Retention
+func (e *evictor) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) {
+	r := e.retention.Load()
 	rule = r.For(p.Name().Topic)
 	known := true
 	if rule.Tiered {
@@ -59,7 +61,7 @@ func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) 
 	switch {
 	case !known:
 		return onlyUnderPressure, status.ReasonTopicUnknown
-	case rule.Tiered && b.volume.Table.Overflows(p):
+	case rule.Tiered && e.Volume.Table.Overflows(p):
 		return onlyUnderPressure, layout.Compaction
 	}
 	return rule, status.ReasonRetention
@@ -67,8 +69,8 @@ func (b *Background) rule(p *volume.Partition) (rule Rule, keeps layout.Reason) 
 
 // unevictedReason returns why no segment of a partition is evicted, or "". It differs from
 // untieredReason for a compacted partition that is only uploaded.
-func (b *Background) unevictedReason(p *volume.Partition) layout.Reason {
-	return cmp.Or(b.untieredReason(p), p.ReasonLocal())
+func (e *evictor) unevictedReason(p *volume.Partition) layout.Reason {
+	return cmp.Or(e.retention.Load().untieredReason(p), p.ReasonLocal())
 }
 
 // limit returns how many bytes one partition may keep local, given the number of partitions of its
@@ -172,18 +174,13 @@ func partitionCounts(v *volume.Volume) map[string]int {
 	return out
 }
 
-// Disk is the usage of a disk in bytes, as df computes it. Total excludes the space that is
-// reserved for root.
-type Disk struct{ Used, Total int64 }
-
-// over returns by how many bytes the usage exceeds percent of the disk.
-func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percent) }
-
-func diskOf(fd int) (Disk, error) {
-	disk, err := linux.SpaceOf(fd)
-	if err != nil {
-		return Disk{}, fmt.Errorf("statfs the backing directory: %w", err)
+// untieredReason returns why a partition is not tiered at all, or "" if it is tiered.
+func (r *Retention) untieredReason(p *volume.Partition) layout.Reason {
+	if why := p.Reason(); why != "" {
+		return why
 	}
-	used := disk.Size - disk.Free
-	return Disk{Used: used, Total: used + disk.Available}, nil
+	if !r.For(p.Name().Topic).Tiered {
+		return status.ReasonOff
+	}
+	return ""
 }

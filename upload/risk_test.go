@@ -35,9 +35,9 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		}
 		w.open()
 		w.after(time.Minute)
-		plan, err := w.b.PlanEviction(w.t.Context(), nil, true)
+		plan, err := w.b.Evictor.PlanEviction(w.t.Context(), nil, true)
 		w.do(err)
-		result, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		result, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		for _, got := range []map[layout.Reason]Amount{plan.Stayed, result.Stayed} {
 			if got[status.ReasonAtRisk].Segments != 2 || got[status.ReasonInDoubt].Segments != 2 {
@@ -56,7 +56,7 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		w.want("b-0", "rrl")
 		full.Store(false)
 		ended.Store(true)
-		w.after(2 * evictTick)
+		w.after(2 * checkInterval)
 		w.want("a-0", "rrl")
 	})
 }

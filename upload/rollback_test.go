@@ -114,7 +114,7 @@ func TestRollbackBehindStoredManifest(t *testing.T) {
 		}
 		w.wantObjects(objects)
 
-		w.do(w.b.TakeOwnership(w.t.Context(), false))
+		w.do(w.b.Gate.TakeOwnership(w.t.Context(), false))
 		w.after(3 * day)
 		w.wantObjects(objects)
 		crash()

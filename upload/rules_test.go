@@ -59,7 +59,7 @@ func TestSizePerPartition(t *testing.T) {
 		w.want("a-0", "ruuuul")
 		w.want("a-1", "uuul")
 		p := w.partition("a-1")
-		if stay := w.b.LocalRetentions(p, w.b.Segments(p))[0]; stay.Size != 4*segmentSize {
+		if stay := w.b.Evictor.LocalRetentions(p, w.b.Evictor.Segments(p))[0]; stay.Size != 4*segmentSize {
 			t.Errorf("the listing has the limit %d", stay.Size)
 		}
 	})

@@ -108,7 +108,7 @@ func TestUploaderDies(t *testing.T) {
 		all[1].after(time.Minute)
 		all[1].want("a-0", "ll")
 		all[1].want("b-0", "ul")
-		segments := all[1].b.Segments(all[1].partition("a-0"))
+		segments := all[1].b.Evictor.Segments(all[1].partition("a-0"))
 		if why := segments[0].Why; why != status.ReasonElsewhere {
 			t.Errorf("it waits: %s", why)
 		}

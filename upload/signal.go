@@ -3,6 +3,8 @@ package upload
 import (
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/clock"
 )
 
 // signal tells any number of waiters that something changed. The zero value is
@@ -91,4 +93,23 @@ const (
 // scanDelay returns the delay after a scan of the given number of segments.
 func scanDelay(scanned int) time.Duration {
 	return min(time.Duration(scanned)*delayPerSegment, maxScanDelay)
+}
+
+const (
+	// stalledAfter is how long uploads must have failed to be reported as stalled.
+	stalledAfter = time.Minute
+	// logEvery is the time between two log lines about a continuing failure.
+	logEvery = time.Minute
+)
+
+// backoff returns the delay after the n-th consecutive failure, counted from 0.
+func backoff(n int, limit time.Duration) time.Duration {
+	return clock.Backoff(100*time.Millisecond, limit, n)
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

@@ -42,7 +42,7 @@ func finishTogether(w *world, partitions, segments int) []*world {
 	for _, p := range all {
 		p.opt.Metrics = metrics.New(nil).Upload
 		p.open()
-		p.b.Pause()
+		p.b.Gate.Pause()
 	}
 	close(paused)
 	w.after(10*time.Minute + time.Second)
@@ -67,7 +67,7 @@ func TestReplicasStagger(t *testing.T) {
 		})
 		for _, p := range all {
 			defer p.close()
-			p.b.Resume()
+			p.b.Gate.Resume()
 		}
 		w.after(5 * time.Minute)
 		var uploaded, adopted int64
@@ -99,11 +99,11 @@ func TestNoStaggerWhenUrgent(t *testing.T) {
 		all := finishTogether(w, newPartitions, 1)
 		for _, p := range all {
 			defer p.close()
-			p.b.Resume()
+			p.b.Gate.Resume()
 		}
 		for _, p := range all[:2] {
 			began := time.Now()
-			r, err := p.b.EvictNow(w.t.Context(), nil, true, nil)
+			r, err := p.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 			if took := time.Since(began); err != nil || r.Evicted.Segments != newPartitions || took > time.Minute {
 				t.Errorf("%+v after %v, %v", r, took, err)
 			}
@@ -120,8 +120,8 @@ func TestEvictNowCountsSharedSegments(t *testing.T) {
 		}
 		var uploaded, shared int64
 		for _, p := range all {
-			p.b.Resume()
-			r, err := p.b.EvictNow(w.t.Context(), nil, true, nil)
+			p.b.Gate.Resume()
+			r, err := p.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 			moved := p.opt.Metrics.Moved()
 			if err != nil || r.Uploaded.Bytes > moved.UploadedBytes || r.Shared.Bytes > moved.AdoptedBytes ||
 				r.Uploaded.Segments+r.Shared.Segments+r.UploadedBefore.Segments != newPartitions {
@@ -144,7 +144,7 @@ func TestStaggerOverLongBacklog(t *testing.T) {
 		all := finishTogether(w, 1, segments)
 		for _, p := range all {
 			defer p.close()
-			p.b.Resume()
+			p.b.Gate.Resume()
 		}
 		w.after(5 * time.Minute)
 		var uploaded int64

@@ -21,7 +21,7 @@ import (
 func (w *world) evictAll(topics func(string) bool) (r Result, notices string, err error) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 30*time.Minute)
 	defer cancel()
-	r, err = w.b.EvictNow(ctx, topics, true, func(s Step) {
+	r, err = w.b.Evictor.EvictNow(ctx, topics, true, func(s Step) {
 		if s.Action == "wait" {
 			notices += short3(s.Segment) + ": " + s.Why + "\n"
 		}
@@ -94,9 +94,9 @@ func TestEvictNowUploadHangs(t *testing.T) {
 		})
 		w.open()
 		_, notices, err := w.evictAll(nil)
-		w.wantStalled(err, "a-0/00000000000000000000.log", string(reasonHangs))
+		w.wantStalled(err, "a-0/00000000000000000000.log", string(status.ReasonHangs))
 		w.want("b-0", "rrl")
-		if !strings.Contains(notices, "a-0/0: "+string(reasonHangs)) {
+		if !strings.Contains(notices, "a-0/0: "+string(status.ReasonHangs)) {
 			t.Errorf("the notices are %q", notices)
 		}
 	})
@@ -274,7 +274,7 @@ func TestRehydrateWithoutProgress(t *testing.T) {
 				w.do(err)
 				ctx, cancel := context.WithTimeout(w.t.Context(), time.Hour)
 				defer cancel()
-				if _, err := w.b.Rehydrate(ctx, RehydrateOptions{}); !errors.Is(err, c.want) || ctx.Err() != nil {
+				if _, err := w.b.Evictor.Rehydrate(ctx, RehydrateOptions{}); !errors.Is(err, c.want) || ctx.Err() != nil {
 					t.Errorf("it ended with %v", err)
 				}
 			})
@@ -294,27 +294,8 @@ func TestEvictNowLookupHangs(t *testing.T) {
 			return ctx.Err()
 		})
 		w.open()
-		if _, notices, _ := w.evictAll(nil); !strings.Contains(notices, "a-0/0: "+string(reasonHangs)) {
+		if _, notices, _ := w.evictAll(nil); !strings.Contains(notices, "a-0/0: "+string(status.ReasonHangs)) {
 			t.Errorf("the notices are %q", notices)
-		}
-	})
-}
-
-// The note of a lost upload does not keep a removed partition in memory.
-func TestLossEndsWithPartition(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.fill("a-0", 1)
-		w.open()
-		w.after(time.Minute)
-		p := w.partition("a-0")
-		w.b.losses.add(p, p.Segments()[0].File)
-
-		for _, s := range p.Segments() {
-			w.deleteSegment("a-0", s.Start)
-		}
-		w.after(time.Minute)
-		if n := len(w.b.losses.of); n > 0 {
-			t.Errorf("%d partitions have a loss", n)
 		}
 	})
 }

@@ -23,10 +23,10 @@ type LocalRetention struct {
 
 // LocalRetentions returns, for each of a partition's segments, how long retention keeps it local. An entry is
 // nil if the segment is not local, or may not be evicted for another reason.
-func (b *Background) LocalRetentions(p *volume.Partition, all []Segment) []*LocalRetention {
+func (e *evictor) LocalRetentions(p *volume.Partition, all []Segment) []*LocalRetention {
 	now := time.Now()
-	rule, keeps := b.rule(p)
-	limit := rule.limit(partitionCounts(b.volume)[p.Name().Topic])
+	rule, keeps := e.rule(p)
+	limit := rule.limit(partitionCounts(e.Volume)[p.Name().Topic])
 	out := make([]*LocalRetention, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
@@ -58,23 +58,23 @@ type PartitionStatus struct {
 }
 
 // Partitions returns the status of each partition of a topic.
-func (b *Background) Partitions(topic string) []PartitionStatus {
-	return b.partitions(func(name string) bool { return name == topic })
+func (e *evictor) Partitions(topic string) []PartitionStatus {
+	return e.partitionStatuses(func(name string) bool { return name == topic })
 }
 
 // AllPartitions returns the status of each partition of the volume, in one pass.
-func (b *Background) AllPartitions() []PartitionStatus {
-	return b.partitions(func(string) bool { return true })
+func (e *evictor) AllPartitions() []PartitionStatus {
+	return e.partitionStatuses(func(string) bool { return true })
 }
 
-func (b *Background) partitions(selected func(topic string) bool) []PartitionStatus {
+func (e *evictor) partitionStatuses(selected func(topic string) bool) []PartitionStatus {
 	var out []PartitionStatus
-	pass := &pass{v: b.volume}
-	for _, p := range b.volume.Table.Partitions() {
+	pass := e.pass()
+	for _, p := range e.Volume.Table.Partitions() {
 		if !selected(p.Name().Topic) {
 			continue
 		}
-		s := newSurvey(b, pass)
+		s := newSurvey(e, pass)
 		s.partition(p)
 		for _, t := range s.topics { // exactly one; a rename may have changed its name meanwhile
 			out = append(out, PartitionStatus{p.Path(), *t})

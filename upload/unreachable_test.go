@@ -25,7 +25,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 			return ctx.Err()
 		})
 		began := time.Now()
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[status.ReasonUnreachable].Segments != 4 || d > stallTimeout {
 			t.Errorf("after %v: %+v", d, r)
@@ -39,7 +39,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		if s := w.b.Status(); w.notEvictable(status.ReasonUnreachable) != 0 {
 			t.Errorf("the store is back, the status says %v", s.NotEvictableBytes)
 		}
-		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
+		_, err = w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rrl")
 		w.want("b-0", "rrl")
@@ -58,7 +58,7 @@ func TestLostObjectBeforeEviction(t *testing.T) {
 				w.do(w.store.Delete(w.t.Context(), key))
 			}
 		}
-		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "rl")
 		if logs := w.puts.logs(); len(logs) != 2 || r.Evicted.Segments != 1 {

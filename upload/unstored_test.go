@@ -29,21 +29,28 @@ func TestUnstored(t *testing.T) {
 		active := written(logName("quiet-0", 0), 48*time.Hour)
 		w.openVolume()
 		w.opt.Volume = w.v
-		if got, want := unstoredOf(New(complete(w.opt))), (unstoredSegment{sealed, "orders-0", false}); got != want {
+		if got, want := unstoredOf(New(complete(w.opt))), (reportedSegment{sealed, "orders-0", false}); got != want {
 			t.Errorf("before the uploads: got %+v, want %+v", got, want)
 		}
 		w.run()
 		w.after(time.Minute)
 		w.want("orders-0", "uul")
-		if got, want := unstoredOf(w.b), (unstoredSegment{active, "quiet-0", true}); got != want {
+		if got, want := unstoredOf(w.b), (reportedSegment{active, "quiet-0", true}); got != want {
 			t.Errorf("after the uploads: got %+v, want %+v", got, want)
 		}
 	})
 }
 
+// reportedSegment is a segment as the status describes it.
+type reportedSegment struct {
+	since     time.Time
+	partition string
+	active    bool
+}
+
 // unstoredOf returns the oldest segment that the status reports as not uploaded.
-func unstoredOf(b *Background) unstoredSegment {
+func unstoredOf(b *Background) reportedSegment {
 	s := b.Status()
 	age := time.Duration(s.UnstoredOldestSeconds * float64(time.Second))
-	return unstoredSegment{time.Now().Add(-age).Round(time.Second), s.UnstoredOldest, s.UnstoredOldestActive}
+	return reportedSegment{time.Now().Add(-age).Round(time.Second), s.UnstoredOldest, s.UnstoredOldestActive}
 }

@@ -73,7 +73,7 @@ func TestUplinkFollowsTheLink(t *testing.T) {
 			minutes     time.Duration
 			least, most int // a probe may be running
 			want        status.Limit
-		}{{2 << 20, 1, 1, 2, status.LimitLink}, {Unlimited, 2, 16, 16, status.NoLimit}, {2 << 20, 5, 1, 2, status.LimitLink}} {
+		}{{2 << 20, 1, 1, 2, status.LimitLink}, {NoRateLimit, 2, 16, 16, status.NoLimit}, {2 << 20, 5, 1, 2, status.LimitLink}} {
 			n.mu.Lock()
 			n.total = step.total
 			n.mu.Unlock()
@@ -93,7 +93,7 @@ func TestSlowDiskIsNotTheLink(t *testing.T) {
 		l := runUplink(t)
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { sendAll(t, l, &network{total: Unlimited}, blank{make(chan struct{}, 1)}, 16, 16<<20) })
+		sending.Go(func() { sendAll(t, l, &network{total: NoRateLimit}, blank{make(chan struct{}, 1)}, 16, 16<<20) })
 
 		time.Sleep(10 * time.Second)
 		if _, got := l.state(); got != status.LimitDiskOrCPU {
@@ -109,7 +109,7 @@ func TestStalledDiskIsNotTheLink(t *testing.T) {
 		disk := make(chan struct{}, 1)
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { sendAll(t, l, &network{total: Unlimited}, blank{disk}, 64, 16<<20) })
+		sending.Go(func() { sendAll(t, l, &network{total: NoRateLimit}, blank{disk}, 64, 16<<20) })
 
 		time.Sleep(10 * time.Second)
 		disk <- struct{}{}
@@ -234,7 +234,7 @@ func TestRetryAfterTheLastByteNeedsASlot(t *testing.T) {
 func TestProbeWaitsForNewSenders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := runUplink(t)
-		n := &network{total: Unlimited, perRequest: 8 << 20, setup: 2 * time.Second}
+		n := &network{total: NoRateLimit, perRequest: 8 << 20, setup: 2 * time.Second}
 		var sending sync.WaitGroup
 		defer sending.Wait()
 		sending.Go(func() { sendAll(t, l, n, blank{}, 16, 256<<20) })
@@ -273,7 +273,7 @@ func TestGainResetsTheProbeInterval(t *testing.T) {
 			}
 		}
 
-		setTotal(Unlimited)
+		setTotal(NoRateLimit)
 		time.Sleep(maxProbeInterval / 2)
 		if got, _ := l.counts(); got != 16 {
 			t.Errorf("%d segments are sent", got)

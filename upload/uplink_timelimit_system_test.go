@@ -42,7 +42,7 @@ func TestEvictNowOutlastsBadLuck(t *testing.T) {
 				return ctx.Err()
 			})
 
-			r, err := w.b.EvictNow(context.Background(), nil, true, nil)
+			r, err := w.b.Evictor.EvictNow(context.Background(), nil, true, nil)
 			if err != nil || r.Cause != nil || r.Evicted.Segments != 1 {
 				t.Errorf("%s: got %+v, %v", name, r, err)
 			}

@@ -150,7 +150,7 @@ func TestDelayedRequestBeginsAgain(t *testing.T) {
 // One broken connection looks like a time limit, which must not slow down a fast store.
 func TestOneCutIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{total: Unlimited, perRequest: 30 << 20}
+		n := &network{total: NoRateLimit, perRequest: 30 << 20}
 		took := putAll(t, behindProxy(sink{}, n, cutFirst(1, 8*time.Second)), 8)
 		if took > time.Minute || n.sent > 17<<29 {
 			t.Errorf("%d MiB were sent in %v", n.sent>>20, took)

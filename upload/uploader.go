@@ -24,10 +24,6 @@ const (
 	rampUpAfter = 5 * time.Second
 	// urgentTime is how long makeUrgent gives a partition priority.
 	urgentTime = 15 * time.Second
-	// stalledAfter is how long uploads must have failed to be reported as stalled.
-	stalledAfter = time.Minute
-	// logEvery is the time between two log lines about a continuing failure.
-	logEvery = time.Minute
 	// maxInterrupted limits the number of prepared uploads that wait for the store to recover,
 	// because each of them keeps files open.
 	maxInterrupted = 64
@@ -69,7 +65,7 @@ type outage struct {
 }
 
 func newUploader(b *Background) *uploader {
-	dispatch := newWakeup()
+	dispatch := b.Gate.uploads
 	return &uploader{
 		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: newWakeup(), results: make(chan result),
 		limiter: newLimiter(b.opt.Bandwidth), queues: map[*volume.Partition]*partitionQueue{},
@@ -157,7 +153,7 @@ func (u *uploader) refreshAll(ps []*volume.Partition) (scanned int) {
 // scanned.
 func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (scanned int) {
 	var segs []volume.Segment
-	if u.b.untieredReason(p) == "" {
+	if u.b.opt.Retention.untieredReason(p) == "" {
 		segs = p.NotUploaded()
 	}
 	scanned = len(segs)
@@ -197,7 +193,7 @@ func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (s
 // in memory. It returns false if a full refresh is needed.
 func (u *uploader) advance(r result) bool {
 	q := r.q
-	if u.b.untieredReason(q.p) != "" {
+	if u.b.opt.Retention.untieredReason(q.p) != "" {
 		return false
 	}
 	u.mu.Lock()
@@ -238,7 +234,7 @@ func (u *uploader) inspectNext(q *partitionQueue, s volume.Segment) {
 
 // dispatch starts the uploads that may start, and returns when to call it again.
 func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
-	if ctx.Err() != nil || !u.b.mayAct() {
+	if ctx.Err() != nil || !u.b.Gate.mayAct() {
 		return time.Time{} // a wakeup is sent when that changes
 	}
 	u.mu.Lock()

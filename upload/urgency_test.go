@@ -43,7 +43,7 @@ func TestUrgency(t *testing.T) {
 			}
 			note(op)
 			if op == "put" && strings.HasSuffix(key, ".log") {
-				time.Sleep(evictTick + time.Second) // meanwhile the partition becomes urgent
+				time.Sleep(checkInterval + time.Second) // meanwhile the partition becomes urgent
 				note("put's end")
 			}
 			return nil

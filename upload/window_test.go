@@ -289,12 +289,12 @@ func TestBacklogEndsAtFullConcurrency(t *testing.T) {
 func TestWindowAtPauseAndStop(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(20)
-		w.b.Pause()
+		w.b.Gate.Pause()
 		close(g.release)
 		w.after(time.Minute)
 		steps.want(t, windowSize, windowSize)
 		w.blockPuts()
-		w.b.Resume()
+		w.b.Gate.Resume()
 		w.after(time.Second)
 		w.halt()
 		w.wantReading()

@@ -196,7 +196,7 @@ func (w *world) notEvictable(why layout.Reason) int64 {
 	w.t.Helper()
 	var sum Amount
 	for _, p := range w.v.Table.Partitions() {
-		for _, s := range w.b.Segments(p) {
+		for _, s := range w.b.Evictor.Segments(p) {
 			if s.Why == why {
 				sum.add(s.Usage.Allocated)
 			}

@@ -20,7 +20,7 @@ func (d *daemon) listenForPlans(ctx context.Context) {
 		Enabled: func() bool {
 			_, unreachable := d.conn.BreakerOpen()
 			sharesID := d.kafka.OtherCluster() != "" // a request may then be for the other cluster
-			return d.settings.current().Kafka.AcceptPlans && !unreachable && !d.background.Paused() && !sharesID
+			return d.settings.current().Kafka.AcceptPlans && !unreachable && !d.background.Gate.Paused() && !sharesID
 		},
 		CheckSource: func(s attachplan.Source) error { return checkPlanSource(d.settings.current(), s) },
 	})

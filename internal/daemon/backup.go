@@ -31,7 +31,7 @@ func (d *daemon) newBackup() *backup.Backup {
 	volume := &backup.Tiered{
 		Volume: d.volume, Root: d.dir.FD, Prefix: c.Store.Prefix,
 		Manifests: d.manifests, ManifestTimeout: max(c.Backup.Interval.Std()/4, 5*time.Second),
-		Paused:       d.background.Paused,
+		Paused:       d.background.Gate.Paused,
 		Off:          func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
 		KeepsHistory: func(topic string) bool { return history(topic) > 0 },
 	}

@@ -42,8 +42,8 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 	if !ok {
 		return nil, fmt.Errorf("%s: %w: no partition with that name has segments", partition, admin.ErrNotFound)
 	}
-	segments := c.background.Segments(p)
-	stays := c.background.LocalRetentions(p, segments)
+	segments := c.background.Evictor.Segments(p)
+	stays := c.background.Evictor.LocalRetentions(p, segments)
 	list := make([]admin.Segment, 0, len(segments))
 	for i, s := range segments {
 		line := admin.Segment{
@@ -70,7 +70,7 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 // Partitions implements admin.Daemon.
 func (c *volumeCommands) Partitions(topic string) []admin.Partition {
 	list := []admin.Partition{}
-	for _, p := range c.background.Partitions(topic) {
+	for _, p := range c.background.Evictor.Partitions(topic) {
 		list = append(list, partitionLine(p))
 	}
 	return list
@@ -79,7 +79,7 @@ func (c *volumeCommands) Partitions(topic string) []admin.Partition {
 // PartitionList serves `tierfs ls` on a mount or a topic.
 func (c *volumeCommands) PartitionList() admin.PartitionList {
 	list := admin.PartitionList{Unread: int64(c.volume.Scanner.Remaining())}
-	for _, p := range c.background.AllPartitions() {
+	for _, p := range c.background.Evictor.AllPartitions() {
 		list.Partitions = append(list.Partitions, admin.TopicPartition{Topic: p.Name, Partition: partitionLine(p)})
 	}
 	return list
@@ -138,7 +138,7 @@ const evictManifestTimeout = time.Minute
 // the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
-	r, err := c.background.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, func(s upload.Step) {
+	r, err := c.background.Evictor.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, func(s upload.Step) {
 		progress(admin.EvictStep(s))
 	})
 	result := evictResult(r)
@@ -154,7 +154,7 @@ func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, pro
 
 // PlanEviction serves `tierfs evict --dry-run`.
 func (c *volumeCommands) PlanEviction(ctx context.Context, what admin.EvictRequest) (admin.EvictResult, error) {
-	r, err := c.background.PlanEviction(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All)
+	r, err := c.background.Evictor.PlanEviction(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All)
 	return evictResult(r), err
 }
 
@@ -203,5 +203,5 @@ func (c *volumeCommands) TakeOwnership(ctx context.Context, what admin.OwnReques
 	case what.Volume != name:
 		return fmt.Errorf("the volume of this mount is %s, not %s; nothing was changed", name, what.Volume)
 	}
-	return c.background.TakeOwnership(ctx, what.Lost)
+	return c.background.Gate.TakeOwnership(ctx, what.Lost)
 }

@@ -57,7 +57,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 			Excluded:   func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
 			Suspended: func() bool {
 				_, unreachable := d.conn.BreakerOpen()
-				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner.Err(), ownership.ErrNotOwner)
+				return unreachable || d.background.Gate.Paused() || errors.Is(d.volume.Owner.Err(), ownership.ErrNotOwner)
 			},
 			OpenCatalog: d.openCatalog,
 		}

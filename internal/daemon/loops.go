@@ -36,7 +36,7 @@ func (d *daemon) serve() {
 	d.backup = d.newBackup()
 	d.connectAPI(started, attach)
 	if d.table.Paused() {
-		d.background.Pause()
+		d.background.Gate.Pause()
 	}
 	d.metrics.Tier.Collect(func() status.Status { return d.api.latest().status }, health.Kinds())
 	if d.takeover {

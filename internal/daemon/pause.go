@@ -21,9 +21,9 @@ func (p *pauseSwitch) Pause(paused bool) {
 	if paused {
 		now := time.Now()
 		p.since.CompareAndSwap(nil, &now)
-		p.background.Pause()
+		p.background.Gate.Pause()
 		return
 	}
 	p.since.Store(nil)
-	p.background.Resume()
+	p.background.Gate.Resume()
 }

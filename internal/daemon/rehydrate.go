@@ -25,7 +25,7 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	if !what.Off || !slices.Contains(filter, "*") {
 		o.Topics = filter.Func()
 	}
-	r, err := c.background.Rehydrate(ctx, o)
+	r, err := c.background.Evictor.Rehydrate(ctx, o)
 	result := admin.RehydrateResult{
 		Segments: r.Back.Segments, Bytes: r.Back.Bytes, Partitions: r.Partitions, Deleted: r.GivenUp.Segments, Stayed: []admin.Stayed{},
 		AllTopics: what.Off && o.Topics == nil,

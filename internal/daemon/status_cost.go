@@ -47,7 +47,7 @@ func costOf(p config.Prices, s *status.Status, saved int64) *status.Cost {
 func (r *statusReporter) saved(shared int64) int64 {
 	moved := r.metrics.Upload.Moved()
 	moved.AdoptedBytes += r.volume.Seeder.SeededBytes()
-	return savedBytes(shared, r.background.HousekeepingResult(), moved)
+	return savedBytes(shared, r.background.Housekeeper.HousekeepingResult(), moved)
 }
 
 // savedBytes estimates how many additional bytes the store would need if the volume shared nothing.

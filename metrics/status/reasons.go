@@ -36,6 +36,8 @@ const (
 	ReasonEmpty      = "has no bytes" // the segment counts as uploaded
 	// ReasonDirtyPages means that a segment waits because the kernel may have dirty pages of it.
 	ReasonDirtyPages = "the kernel may hold unwritten pages of it"
+	// ReasonHangs means that an upload has neither failed nor transferred bytes lately.
+	ReasonHangs = "the store does not accept its upload"
 	// ReasonInWAL means that a segment waits for a checkpoint of Iggy's write-ahead log.
 	ReasonInWAL = "in the write-ahead log"
 	// ReasonKey is why no segment is uploaded or evicted while the volume lacks its encryption key.

@@ -18,8 +18,8 @@ const (
 
 var errTooLarge = errors.New("the store is too large for a mount to count")
 
-// count returns the usage of all volumes. It may fail with errTooLarge.
-func count(ctx context.Context, o catalog.Options, volumes int) (map[string]catalog.Usage, error) {
+// countPinned returns the usage of all volumes. It may fail with errTooLarge.
+func countPinned(ctx context.Context, o catalog.Options, volumes int) (map[string]catalog.Usage, error) {
 	if volumes > maxCountedVolumes {
 		return nil, errTooLarge
 	}

@@ -30,8 +30,8 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 		current.Log("t-0").Upload(10, 20, 30)
 		current.PutManifests()
 
-		var m Monitor
-		o := Options{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Self: "self", StoreTime: now}
+		var m SilentMonitor
+		o := SilentOptions{Store: bucket.Plain(b), Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Self: "self", StoreTime: now}
 		if err := m.Pass(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}

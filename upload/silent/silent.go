@@ -24,8 +24,8 @@ const (
 	usageInterval = 24 * time.Hour
 )
 
-// Options describe the store and the observing volume.
-type Options struct {
+// SilentOptions describe the store and the observing volume.
+type SilentOptions struct {
 	Store               *bucket.Bucket
 	Prefix, SharePrefix string
 	// Self is the name of the observing volume.
@@ -36,9 +36,9 @@ type Options struct {
 	Restart time.Duration
 }
 
-// Monitor tracks the silent volumes of a store. The zero value is ready to use. Volumes may be
+// SilentMonitor tracks the silent volumes of a store. The zero value is ready to use. Volumes may be
 // called at any time, and Pass by one goroutine at a time.
-type Monitor struct {
+type SilentMonitor struct {
 	skip   int       // passes until the next scan
 	gaveUp time.Time // when the store was last too large to count
 
@@ -47,13 +47,13 @@ type Monitor struct {
 }
 
 // Volumes returns the silent volumes of the last scan by name, without a request to the store.
-func (m *Monitor) Volumes() []status.SilentVolume {
+func (m *SilentMonitor) Volumes() []status.SilentVolume {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.volumes)
 }
 
-func (m *Monitor) publish(volumes []status.SilentVolume) {
+func (m *SilentMonitor) publish(volumes []status.SilentVolume) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.volumes = slices.Clone(volumes)
@@ -61,7 +61,7 @@ func (m *Monitor) publish(volumes []status.SilentVolume) {
 
 // Pass is called periodically. Most calls do nothing. The others scan the volumes, and count pinned
 // bytes if a silent volume has no recent count.
-func (m *Monitor) Pass(ctx context.Context, o Options) error {
+func (m *SilentMonitor) Pass(ctx context.Context, o SilentOptions) error {
 	m.skip--
 	if m.skip > 0 {
 		return nil
@@ -77,16 +77,16 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 		return fmt.Errorf("read the volumes of the store: %w", err)
 	}
 	m.skip = max(minPasses, len(all))
-	volumes := find(all, o, now, m.Volumes())
+	volumes := findSilent(all, o, now, m.Volumes())
 	defer func() { m.publish(volumes) }() // not before the count, because an uncounted volume causes a warning
 	outdated := slices.ContainsFunc(volumes, func(v status.SilentVolume) bool { return time.Since(v.Counted) >= usageInterval })
 	if !outdated || time.Since(m.gaveUp) < usageInterval {
 		return nil
 	}
-	usage, err := count(ctx, store, len(all))
+	usage, err := countPinned(ctx, store, len(all))
 	if errors.Is(err, errTooLarge) {
 		m.gaveUp = time.Now()
-		volumes = find(all, o, now, nil) // an earlier count would never be corrected
+		volumes = findSilent(all, o, now, nil) // an earlier count would never be corrected
 		return nil
 	}
 	if err != nil {
@@ -102,8 +102,8 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	return nil
 }
 
-// find returns the silent volumes among all, with the counts that they have in previous.
-func find(all []*catalog.Volume, o Options, now time.Time, previous []status.SilentVolume) (volumes []status.SilentVolume) {
+// findSilent returns the silent volumes among all, with the counts that they have in previous.
+func findSilent(all []*catalog.Volume, o SilentOptions, now time.Time, previous []status.SilentVolume) (volumes []status.SilentVolume) {
 	add := func(one status.SilentVolume) {
 		i := slices.IndexFunc(previous, func(p status.SilentVolume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
 		if i >= 0 && previous[i].Counted.After(one.Since) {

@@ -51,8 +51,8 @@ func TestWhichVolumesAreSilent(t *testing.T) {
 				time.Sleep(c.age)
 				putVolume(t, s, "self", &bucket.Heartbeat{})
 				puts := s.Count("put")
-				var m Monitor
-				o := Options{Store: bucket.Plain(s), Prefix: "p", SharePrefix: "p", Self: "self", StoreTime: now, Restart: 5 * time.Minute}
+				var m SilentMonitor
+				o := SilentOptions{Store: bucket.Plain(s), Prefix: "p", SharePrefix: "p", Self: "self", StoreTime: now, Restart: 5 * time.Minute}
 				if err := m.Pass(t.Context(), o); err != nil {
 					t.Fatal(err)
 				}

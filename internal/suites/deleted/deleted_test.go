@@ -335,7 +335,7 @@ func TestNothingIsKeptWithoutTheBackup(t *testing.T) {
 func TestLocalStateSurvives(t *testing.T) {
 	bubble(t, false, func(t *testing.T, w *world) {
 		a := w.replicas("a")[0]
-		a.loops.Pause() // only the disk has the final manifest
+		a.loops.Gate.Pause() // only the disk has the final manifest
 		a.remove()
 		a.unmount()
 		if result, err := backing.HandBack(t.Context(), a.Root); err != nil || !result.Uploads {

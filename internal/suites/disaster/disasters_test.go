@@ -216,7 +216,7 @@ func (w *world) copyDisk() {
 	b.start()
 	w.note("mount a copy of %s under the prefix %s", b.name, b.prefix)
 	if b.prefix != w.prefix && w.chance(50) {
-		w.note("the copy takes ownership: %v", b.background.TakeOwnership(w.t.Context(), false))
+		w.note("the copy takes ownership: %v", b.background.Gate.TakeOwnership(w.t.Context(), false))
 		w.scheduler.drain() // the mount renews its references in no fixed order
 	}
 	w.experiment(b)

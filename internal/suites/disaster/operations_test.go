@@ -117,7 +117,7 @@ func (w *world) replaceDisk() {
 	w.brokers, old.replaced = append(w.brokers, b), true
 	b.newDisk()
 	b.start()
-	w.must(b.background.TakeOwnership(w.t.Context(), false))
+	w.must(b.background.Gate.TakeOwnership(w.t.Context(), false))
 	w.handOver(old, b)
 }
 

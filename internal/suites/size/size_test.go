@@ -66,9 +66,9 @@ func scanForSilent(t *testing.T, s *bucket.Bucket, all []*catalogtest.Replica) {
 	gone := all[len(all)-1]
 	gone.Unmount()
 	defer gone.Claim(0)
-	var m silent.Monitor
+	var m silent.SilentMonitor
 	now := func(context.Context) (time.Time, error) { return time.Now(), nil }
-	must(t, m.Pass(t.Context(), silent.Options{Store: s, Prefix: prefix, SharePrefix: prefix, Self: all[0].Name, StoreTime: now}))
+	must(t, m.Pass(t.Context(), silent.SilentOptions{Store: s, Prefix: prefix, SharePrefix: prefix, Self: all[0].Name, StoreTime: now}))
 	if got := m.Volumes(); len(got) != 1 || got[0].Name != gone.Name || !got[0].Counted.IsZero() {
 		t.Errorf("the silent volumes are %+v, want %s without a count", got, gone.Name)
 	}

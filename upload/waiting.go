@@ -1,0 +1,153 @@
+package upload
+
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/metrics/status"
+)
+
+// This file has most of the methods with which the uploader implements [evict.Uploads].
+
+// waitOf describes the wait for the next upload of a partition.
+func (u *uploader) waitOf(p *volume.Partition) uploadWait {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	w := uploadWait{why: status.ReasonNotYet, timeout: stallTimeout}
+	q := u.queues[p]
+	if q == nil || q.waiting == 0 {
+		return w
+	}
+	w.baseOffset = q.next.Start
+	claimed := q.rejected[w.baseOffset].reason == status.ReasonElsewhere
+	if claimed { // the other volume's progress is unknown, but its claim expires
+		w.why = status.ReasonElsewhere
+		w.timeout = share.DefaultClaimTTL + stallTimeout
+	}
+	switch {
+	case q.busy():
+		oldest := &q.running[0].activity // the eviction waits for this upload
+		if _, sending := oldest.last(); sending || !claimed {
+			w.why, w.progressed = status.ReasonHangs, oldest.progressed()
+		}
+	case !claimed:
+		w.progressed = u.queueProgressed()
+		if u.outage.failures > 0 {
+			w.why = status.ReasonFailing
+		}
+	}
+	return w
+}
+
+// queueProgressed returns when the uploads ahead of a waiting queue last made progress. During an
+// outage, a try counts only once it has lasted longer than a failing try would. The caller holds
+// u.mu.
+func (u *uploader) queueProgressed() time.Time {
+	last := u.succeededAt
+	for _, q := range u.queues {
+		for _, a := range q.running {
+			progressed := a.activity.progressed()
+			if u.outage.failures == 0 || progressed.Sub(a.activity.began) > 2*StoreRetryTimeout {
+				last = later(last, progressed)
+			}
+		}
+	}
+	return last
+}
+
+// lastError returns the error of a partition's last upload, or nil if that succeeded.
+func (u *uploader) lastError(p *volume.Partition) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if q := u.queues[p]; q != nil && q.failures > 0 {
+		return q.lastErr
+	}
+	return nil
+}
+
+// makeUrgent gives a partition priority over the others for urgentTime.
+func (u *uploader) makeUrgent(p *volume.Partition) {
+	now := time.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	q := u.queues[p]
+	if q == nil {
+		return
+	}
+	if !q.urgentUntil.After(now) {
+		u.wakeup.wake()
+	}
+	q.urgentUntil = now.Add(urgentTime)
+	u.skipStaggerLocked(q, now)
+	for _, a := range q.running {
+		a.urgency.Raise(objstore.DiskPressure) // the uplink sees it at the probe's next tick
+	}
+}
+
+// reasonLocal returns why a sealed segment is not uploaded yet.
+func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Reason {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.uncommitted.includes(p, s) {
+		return u.uncommittedReason()
+	}
+	q := u.queues[p]
+	if q == nil {
+		return status.ReasonNotYet
+	}
+	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
+		return r.reason
+	}
+	switch {
+	case q.waiting == 0 || q.next.Start != s.Start:
+		return status.ReasonNotYet
+	case u.isFailing(q):
+		return status.ReasonFailing
+	case q.refused != "" && !q.isRunning(s):
+		return q.refused
+	}
+	return status.ReasonNotYet
+}
+
+// shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
+// stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
+// or if s has been refused or uncommitted for the duration timeout. The failure of an earlier try
+// counts only after timeout, because its cause may be an outage that is over. Failures that may be bad
+// luck do not count.
+func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
+	if u.isUncommitted(p, s) {
+		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
+		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
+	}
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	q := u.queues[p]
+	if q == nil {
+		return "", false
+	}
+	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
+		return r.reason, r.until.IsZero() // the other volume will soon upload it or leave it to this volume
+	}
+	switch {
+	case q.waiting == 0 || q.next.Start != s.Start:
+		return "", false
+	case q.lastFailure.After(since) && u.b.Evictor.mayBeBadLuck(q.lastErr, q.lastFailure.Sub(later(q.failingSince, since))):
+		return status.ReasonFailing, false
+	case q.lastFailure.After(since):
+		return status.ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
+	case q.refused != "":
+		from := q.refusedSince
+		if from.Before(since) {
+			from = since
+		}
+		return q.refused, time.Since(from) >= timeout
+	}
+	return "", false
+}
+
+// Finished returns a channel that is closed when the next try of an upload ends.
+func (u *uploader) Finished() <-chan struct{} { return u.changed.wait() }
