@@ -234,7 +234,7 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 		put.StorageClass = opt.StorageClass
 	}
 	body := o.Body
-	body.R, body.Unlimited = throttle(ctx, u.limiter, body.R), body.R
+	body.R, body.Unlimited = flow.Throttle(ctx, u.limiter, body.R), body.R
 	if o.Log {
 		body.R = flow.Count(body.R, &u.flow.sent, float64(a.upload.Record.Size)/float64(body.Size))
 	}

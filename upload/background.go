@@ -14,6 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/housekeep"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // Options configure the background work of one volume. Every field is required, unless its comment
@@ -45,16 +49,16 @@ type Options struct {
 	SegmentTimeout time.Duration
 	Bandwidth      int64 // total for all uploads, in bytes per second; 0 or flow.Unlimited for no limit
 
-	Retention   Retention
+	Retention   evict.Retention
 	DeleteBatch int // uploads whose objects are deleted in one batch
 
-	Housekeeping Housekeeping
+	Housekeeping housekeep.Options
 
 	// PageCache returns the bytes of memory that the page cache can use.
 	PageCache func() int64
 	// Disk returns the usage of the local disk. If Disk is nil, the file system of the backing
 	// directory is queried.
-	Disk func() (Disk, error)
+	Disk func() (evict.Disk, error)
 
 	Log     *slog.Logger
 	Metrics *metrics.Upload // may be nil
@@ -62,32 +66,32 @@ type Options struct {
 
 // Background runs the background loops of a volume. Its methods are safe for concurrent use.
 type Background struct {
-	Gate        *gate
-	Evictor     *evictor
-	Housekeeper *housekeeper
+	Gate        *loop.Gate
+	Evictor     *evict.Evictor
+	Housekeeper *housekeep.Housekeeper
 
 	opt       Options                 // the initial options; see Tune for the fields that can change
 	volume    *volume.Volume          // the parts of opt.Volume
 	tuned     atomic.Pointer[Options] // nil before the first Tune
 	uploader  *uploader
-	collector *collector
+	collector *housekeep.Collector
 	manifests atomic.Pointer[Manifests] // nil before [Background.Manifests]
 }
 
 // New returns a Background. Nothing runs until Run is called.
 func New(opt Options) *Background {
-	opt.Bandwidth = cmp.Or(max(opt.Bandwidth, 0), NoRateLimit)
-	b := &Background{opt: opt, volume: opt.Volume, Gate: newGate(opt.Volume, opt.BackoffMax, opt.Log)}
-	env := Env{
+	opt.Bandwidth = cmp.Or(max(opt.Bandwidth, 0), flow.Unlimited)
+	b := &Background{opt: opt, volume: opt.Volume, Gate: loop.NewGate(opt.Volume, opt.BackoffMax, opt.Log)}
+	env := loop.Env{
 		Volume: opt.Volume, Gate: b.Gate, Unreachable: opt.Unreachable, BackoffMax: opt.BackoffMax,
 		Log: opt.Log, Metrics: opt.Metrics,
 	}
 	writeOverdue := func(ctx context.Context) error { return b.manifests.Load().writeOverdue(ctx) }
 
 	b.uploader = newUploader(b)
-	b.Evictor = newEvictor(env, opt.Retention, opt.Disk, b.uploader)
-	b.collector = newCollector(env, opt.DeleteBatch, writeOverdue)
-	b.Housekeeper = newHousekeeper(env, opt.Housekeeping)
+	b.Evictor = evict.New(env, opt.Retention, opt.Disk, b.uploader)
+	b.collector = housekeep.NewCollector(env, opt.DeleteBatch, writeOverdue)
+	b.Housekeeper = housekeep.New(env, opt.Housekeeping)
 	return b
 }
 
@@ -100,18 +104,18 @@ func (b *Background) Run(ctx context.Context) error {
 
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){
-		b.Gate.keepOwnership,
+		b.Gate.KeepOwnership,
 		b.uploader.run,
-		b.Evictor.run,
-		b.collector.run,
+		b.Evictor.Run,
+		b.collector.Run,
 		b.maintainReserve,
-		b.Housekeeper.compareStore,
-		b.Housekeeper.announce,
-		b.Housekeeper.observeSharing,
-		b.Housekeeper.observeVolumes,
-		b.Housekeeper.keepDeleted,
-		b.Evictor.keepBrokerReadsLocal,
-		b.Evictor.watchDamage,
+		b.Housekeeper.CompareStore,
+		b.Housekeeper.Announce,
+		b.Housekeeper.ObserveSharing,
+		b.Housekeeper.ObserveVolumes,
+		b.Housekeeper.KeepDeleted,
+		b.Evictor.KeepBrokerReadsLocal,
+		b.Evictor.WatchDamage,
 		b.uploader.link.run,
 	} {
 		g.Go(func() error {

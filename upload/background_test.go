@@ -16,6 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // A pause lets the running upload finish, prevents new uploads until Resume, and makes EvictNow
@@ -34,7 +36,7 @@ func TestPause(t *testing.T) {
 		if !w.b.Gate.Paused() || !w.b.Status().Paused {
 			t.Error("not paused")
 		}
-		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrPaused) {
+		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, loop.ErrPaused) {
 			t.Errorf("evict while paused: %v", err)
 		}
 		w.b.Gate.Resume()
@@ -58,7 +60,7 @@ func TestStopDuringUpload(t *testing.T) {
 		if left, err := os.ReadDir(filepath.Join(w.path, ".tierfs/intents")); err != nil || len(left) != 0 {
 			t.Errorf("intents left: %v, %v", left, err)
 		}
-		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, ErrStopped) {
+		if _, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil); !errors.Is(err, loop.ErrStopped) {
 			t.Errorf("evict after the end: %v", err)
 		}
 	})
@@ -124,9 +126,9 @@ func TestStoreUnreachableAtStartup(t *testing.T) {
 func TestNothingToDoCostsNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
-		w.opt.Retention = Retention{For: keepAll().For}
+		w.opt.Retention = evict.Retention{For: keepAll().For}
 		var calls atomic.Int64
-		w.opt.Retention.For = func(topic string) Rule {
+		w.opt.Retention.For = func(topic string) evict.Rule {
 			calls.Add(1)
 			return keepAll().For(topic)
 		}
@@ -190,7 +192,7 @@ func TestOwnershipIsRechecked(t *testing.T) {
 		}
 		w.want("a-0", "uull")
 		w.store.SetHook(nil)
-		w.after(disownedMax + 5*time.Second)
+		w.after(loop.DisownedMax + 5*time.Second)
 		w.want("a-0", "uuul")
 		if s := w.b.Status(); !s.Owner {
 			t.Errorf("the owner object is there, the status says %q", s.OwnerWhy)

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/dirstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 const benchSegments = 8
@@ -109,7 +110,7 @@ func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	ended := make(chan error)
 	go func() { ended <- bg.Run(ctx) }()
 	for {
-		changed := bg.uploader.changed.wait()
+		changed := bg.uploader.changed.Wait()
 		if p, ok := v.Table.PartitionOf("a-0"); ok && uploadedOf(p) == benchSegments {
 			break
 		}
@@ -161,21 +162,21 @@ func BenchmarkRehydrate(b *testing.B) {
 	ended := make(chan error)
 	go func() { ended <- bg.Run(ctx) }()
 	defer func() { cancel(); check(b, <-ended) }()
-	evict := func() {
+	eviction := func() {
 		_, err := bg.Evictor.EvictNow(b.Context(), nil, true, nil)
 		check(b, err)
 	}
-	evict()
+	eviction()
 	b.Run("tierfs", func(b *testing.B) {
 		b.SetBytes(size)
 		for b.Loop() {
-			r, err := bg.Evictor.Rehydrate(b.Context(), RehydrateOptions{})
+			r, err := bg.Evictor.Rehydrate(b.Context(), evict.RehydrateOptions{})
 			check(b, err)
 			if r.Back.Segments != benchSegments {
 				b.Fatalf("%+v", r)
 			}
 			b.StopTimer()
-			evict()
+			eviction()
 			b.StartTimer()
 		}
 	})
@@ -191,7 +192,7 @@ func BenchmarkRehydrate(b *testing.B) {
 // files, and syncs the files.
 func benchGets(b *testing.B, v *volume.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
-	g.SetLimit(rehydrateConcurrency)
+	g.SetLimit(evict.RehydrateConcurrency)
 	page, err := s.List(b.Context(), "p/"+v.Owner.Identity().Name+"/a-0/", "", objstore.ListOptions{})
 	check(b, err)
 	for _, o := range page.Objects {

@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
-func evictAtOnce(string) Rule { return Rule{Tiered: true, Size: 0} }
+func evictAtOnce(string) evict.Rule { return evict.Rule{Tiered: true, Size: 0} }
 
 // The topics that the broker consumes at startup are uploaded, but not evicted.
 func TestTopicsOfTheBrokerStayLocal(t *testing.T) {
@@ -48,15 +50,15 @@ func TestTopicsOfTheBrokerAreRehydrated(t *testing.T) {
 		w.close()
 		w.do(os.Rename(filepath.Join(w.path, "a-0"), filepath.Join(w.path, internal)))
 		var size atomic.Int64
-		w.opt.Disk = func() (Disk, error) { return Disk{Total: size.Load()}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Total: size.Load()}, nil }
 		w.open()
 		w.after(30 * time.Second)
 		w.want(internal, "rrl")
-		if _, ok := errors.AsType[*NoSpaceError](w.b.Evictor.BrokerReadsError()); !ok {
+		if _, ok := errors.AsType[*evict.NoSpaceError](w.b.Evictor.BrokerReadsError()); !ok {
 			t.Errorf("on a full disk: %v", w.b.Evictor.BrokerReadsError())
 		}
 		size.Store(1 << 30)
-		w.after(rehydrationBackoffMax)
+		w.after(evict.RehydrationBackoffMax)
 		w.want(internal, "uul")
 		w.do(w.b.Evictor.BrokerReadsError())
 	})

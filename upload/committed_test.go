@@ -28,7 +28,7 @@ func TestUploadAwaitsHighWatermark(t *testing.T) {
 		if w.notEvictable(layout.HighWatermark) != 4 || s.UploadLagBytes != 4*segmentSize || s.UploadsQueued != 0 || s.UploadStalled {
 			t.Errorf("the status is %+v", s)
 		}
-		if sealed, _ := w.b.uploader.unuploadedBytes(); sealed != 0 {
+		if sealed, _ := w.b.uploader.UnuploadedBytes(); sealed != 0 {
 			t.Errorf("%d bytes count as a backlog", sealed)
 		}
 
@@ -53,7 +53,7 @@ func TestLostCheckpointCommitsNothing(t *testing.T) {
 		w.after(time.Minute)
 
 		w.do(os.Remove(filepath.Join(w.path, bucket.WatermarkFile)))
-		w.b.uploader.retuned.wake()
+		w.b.uploader.retuned.Wake()
 		w.after(time.Minute)
 		w.want("t-0", "ull")
 	})

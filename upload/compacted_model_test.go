@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // keyed is what a producer has written at one offset.
@@ -50,7 +51,7 @@ func TestCompactedModel(t *testing.T) {
 					share = membership.Sharing{Group: "c", Prefix: "p", Wait: time.Minute, ClaimFor: time.Minute}
 				}
 				if seed%4 < 2 {
-					w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Size: Unlimited} }
+					w.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true, Size: evict.Unlimited} }
 				}
 				for node := range 1 + int(min(seed%3, 1)) {
 					r := newTable(w, node+1, share, retention.Compaction{Upload: true, Evict: seed%4 < 2})

@@ -26,6 +26,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 var (
@@ -37,7 +38,7 @@ func even(offset uint64) bool { return offset%2 == 0 }
 
 // evictAtOnce makes local retention keep nothing.
 func (w *world) evictAtOnce() {
-	w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Size: Unlimited} }
+	w.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true, Size: evict.Unlimited} }
 }
 
 // rollTimes seals n segments of four records.
@@ -168,8 +169,8 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		var used atomic.Int64
 		w.evictAtOnce()
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
-		w.opt.Retention.ForPartition = func(_ *volume.Partition, rule Rule) (Rule, bool) { return rule, false }
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load(), Total: 100 << 20}, nil }
+		w.opt.Retention.ForPartition = func(_ *volume.Partition, rule evict.Rule) (evict.Rule, bool) { return rule, false }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: used.Load(), Total: 100 << 20}, nil }
 		w.fill("t-0", 2)
 		w.checkpoint(map[string]uint64{"t-0": 2 * perSegment})
 		w.open()

@@ -36,7 +36,7 @@ func TestHousekeepingSwitchesCopies(t *testing.T) {
 				if a, b := evicted.partition("a-0").Segments()[0], local.partition("a-0").Segments()[0]; a.Record.UploadID != b.Record.UploadID {
 					t.Errorf("%+v and %+v", a.Record, b.Record)
 				}
-				if h := evicted.b.Housekeeper.HousekeepingResult(); h.Missing != 0 {
+				if h := evicted.b.Housekeeper.Result(); h.Missing != 0 {
 					t.Errorf("%+v", h)
 				}
 			})

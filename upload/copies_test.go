@@ -42,7 +42,7 @@ func TestHousekeepingCountsDamagedSegments(t *testing.T) {
 		old := w.shared(".log")[0]
 		w.markBad(old)
 		w.after(2 * day)
-		if h := evicted.b.Housekeeper.HousekeepingResult(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
+		if h := evicted.b.Housekeeper.Result(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
 			t.Errorf("%+v; the store has %v", h, w.shared(""))
 		}
 		if scans := evicted.passes(); scans < 5 || scans > 20 {

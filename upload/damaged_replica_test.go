@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // A diskFault changes a sealed segment without the mount.
@@ -87,7 +88,7 @@ func (w *world) start(evicts bool) {
 	old := time.Now().Add(-share.StaggerWindow)
 	w.do(os.Chtimes(filepath.Join(w.path, logName("a-0", 0)), old, old))
 	if evicts {
-		w.opt.Retention = Retention{For: func(string) Rule { return Rule{Tiered: true} }}
+		w.opt.Retention = evict.Retention{For: func(string) evict.Rule { return evict.Rule{Tiered: true} }}
 	}
 	w.run()
 }

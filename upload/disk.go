@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // checkResources tells the pacer how full the disk is, and updates the memory for uploads.
@@ -43,7 +44,7 @@ func (u *uploader) lacksMemory(q *partitionQueue, running int64) bool {
 // maintainReserve maintains the disk space that is reserved for write-back. It runs in its own
 // loop, so that a hung eviction or upload does not delay writers that wait for free space.
 func (b *Background) maintainReserve(ctx context.Context) {
-	tick := time.NewTicker(checkInterval)
+	tick := time.NewTicker(evict.CheckInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -10,17 +10,18 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 func TestUploadsGoFirstOnANearlyFullDisk(t *testing.T) {
 	bubble(t, func(w *world) {
 		var used atomic.Int64
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load() << 30, Total: 100 << 30}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: used.Load() << 30, Total: 100 << 30}, nil }
 		w.open()
 		for _, percent := range []int64{85, 91, 89} {
 			used.Store(percent)
-			w.after(checkInterval + time.Second)
+			w.after(evict.CheckInterval + time.Second)
 			if got := w.b.volume.Pacer.Urgent(); got != (percent > 90) {
 				t.Errorf("urgent at %d %%: %v", percent, got)
 			}

@@ -17,6 +17,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // Without "all", EvictNow evicts only what retention makes due, and reports its progress.
@@ -26,9 +28,9 @@ func TestEvictNowDue(t *testing.T) {
 		w.fill("b-0", 2)
 		w.checkpoint(everything)
 		g := w.blockPuts()
-		w.opt.Retention.For = func(topic string) Rule {
+		w.opt.Retention.For = func(topic string) evict.Rule {
 			if topic == "a" {
-				return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: 2*segmentSize + 100}
+				return evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: 2*segmentSize + 100}
 			}
 			return keepAll().For(topic)
 		}
@@ -36,7 +38,7 @@ func TestEvictNowDue(t *testing.T) {
 		// only once EvictNow waits, or the background loops could do all the work
 		time.AfterFunc(time.Millisecond, func() { close(g.release) })
 		var steps []string
-		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, false, func(s Step) {
+		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, false, func(s evict.Step) {
 			steps = append(steps, s.Action+" "+short3(s.Segment))
 			if s.Total == 0 || s.Done > s.Total || (s.Action == "evict") != (s.Done > 0) {
 				t.Errorf("step %+v", s)
@@ -66,7 +68,7 @@ func TestEvictNowAll(t *testing.T) {
 		w.fill("c-0", 3)
 		w.fill("__consumer_offsets-0", 1)
 		w.fill("off-0", 1)
-		w.opt.Retention.For = func(topic string) Rule {
+		w.opt.Retention.For = func(topic string) evict.Rule {
 			r := keepAll().For(topic)
 			r.Tiered = topic != "off"
 			return r
@@ -107,13 +109,13 @@ func TestEvictNowBehindTheBackground(t *testing.T) {
 		onlyA := func(topic string) bool { return topic == "a" }
 		r, err := w.b.Evictor.EvictNow(w.t.Context(), onlyA, true, nil)
 		w.do(err)
-		three := Amount{3, 3 * segmentSize}
-		if r.Uploaded != (Amount{}) || r.UploadedBefore != three || r.Evicted != three || r.EvictedBefore != (Amount{}) {
+		three := evict.Amount{3, 3 * segmentSize}
+		if r.Uploaded != (evict.Amount{}) || r.UploadedBefore != three || r.Evicted != three || r.EvictedBefore != (evict.Amount{}) {
 			t.Errorf("first: %+v", r)
 		}
 		r, err = w.b.Evictor.EvictNow(w.t.Context(), onlyA, false, nil)
 		w.do(err)
-		if r.Uploaded != (Amount{}) || r.UploadedBefore != (Amount{}) || r.Evicted != (Amount{}) || r.EvictedBefore != three {
+		if r.Uploaded != (evict.Amount{}) || r.UploadedBefore != (evict.Amount{}) || r.Evicted != (evict.Amount{}) || r.EvictedBefore != three {
 			t.Errorf("again: %+v", r)
 		}
 	})
@@ -177,7 +179,7 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 	})
 }
 
-// EvictNow waits at most refusalTimeout for a sidecar file that is being written, and then reports
+// EvictNow waits at most RefusalTimeout for a sidecar file that is being written, and then reports
 // it.
 func TestEvictNowFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
@@ -190,7 +192,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Stayed[status.ReasonSidecar].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
+		if d := time.Since(began); r.Stayed[status.ReasonSidecar].Segments != 1 || d < evict.RefusalTimeout || d > evict.RefusalTimeout+5*time.Second {
 			t.Errorf("after %v: %+v", d, r)
 		}
 	})
@@ -225,7 +227,7 @@ func TestEvictNowPaused(t *testing.T) {
 		}()
 		w.after(time.Second)
 		w.b.Gate.Pause()
-		if err := <-got; !errors.Is(err, ErrPaused) {
+		if err := <-got; !errors.Is(err, loop.ErrPaused) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -317,8 +319,8 @@ func TestEvictNowIsLinear(t *testing.T) {
 			w.open()
 			r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 			w.do(err)
-			if r.Evicted.Segments != int64(segments) || r.scanned > 4*segments {
-				t.Errorf("%d of %d segments were evicted after %d checks", r.Evicted.Segments, segments, r.scanned)
+			if r.Evicted.Segments != int64(segments) || r.Scanned > 4*segments {
+				t.Errorf("%d of %d segments were evicted after %d checks", r.Evicted.Segments, segments, r.Scanned)
 			}
 			w.halt()
 			if checks := w.b.uploader.scanned; checks > 30*segments {

@@ -14,9 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
-func fixed(r Rule) func(string) Rule { return func(string) Rule { return r } }
+func fixed(r evict.Rule) func(string) evict.Rule { return func(string) evict.Rule { return r } }
 
 var everything = map[string]uint64{"a-0": 1000, "a-1": 1000, "a-2": 1000, "a-3": 1000, "b-0": 1000, "c-0": 1000}
 
@@ -27,7 +28,7 @@ func TestEvictByAge(t *testing.T) {
 		bubble(t, func(w *world) {
 			w.fill("a-0", 3) // records of an hour ago, 10 ms a segment
 			w.checkpoint(everything)
-			w.opt.Retention.For = fixed(Rule{Tiered: true, Age: 2 * time.Hour, Size: Unlimited})
+			w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: 2 * time.Hour, Size: evict.Unlimited})
 			w.open()
 			w.after(59 * time.Minute)
 			w.want("a-0", "uuul")
@@ -43,7 +44,7 @@ func TestEvictByAge(t *testing.T) {
 				at := time.Now().Add(-age)
 				w.do(os.Chtimes(filepath.Join(w.path, logName("a", uint64(i*perSegment))), at, at))
 			}
-			w.opt.Retention.For = fixed(Rule{Tiered: true, Age: time.Hour, Size: Unlimited})
+			w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: time.Hour, Size: evict.Unlimited})
 			w.open()
 			w.after(10 * time.Second)
 			w.want("a", "rul")
@@ -62,7 +63,7 @@ func TestEvictByAge(t *testing.T) {
 			at := time.Now().Add(-time.Hour)
 			w.do(os.Chtimes(filepath.Join(w.path, logName("a-0", 0)), at, at))
 			w.checkpoint(everything)
-			w.opt.Retention.For = fixed(Rule{Tiered: true, Age: time.Hour, Size: Unlimited})
+			w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: time.Hour, Size: evict.Unlimited})
 			w.open()
 			w.after(10 * time.Second)
 			w.want("a-0", "rl")
@@ -79,9 +80,9 @@ func TestEvictBySize(t *testing.T) {
 			w.fill("a-1", 3)
 			w.fill("b-0", 4)
 			w.checkpoint(everything)
-			w.opt.Retention.For = func(topic string) Rule {
-				size := map[string]int64{"a": 5 * segmentSize, "b": Unlimited}[topic]
-				return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: size}
+			w.opt.Retention.For = func(topic string) evict.Rule {
+				size := map[string]int64{"a": 5 * segmentSize, "b": evict.Unlimited}[topic]
+				return evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: size}
 			}
 			w.open()
 			w.after(10 * time.Second)
@@ -94,7 +95,7 @@ func TestEvictBySize(t *testing.T) {
 		bubble(t, func(w *world) {
 			w.fill("a-0", 2)
 			w.checkpoint(everything)
-			w.opt.Retention.For = fixed(Rule{Tiered: true, Age: time.Duration(Unlimited)})
+			w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited)})
 			w.open()
 			w.after(10 * time.Second)
 			w.want("a-0", "rrl")
@@ -107,7 +108,7 @@ func TestEvictBySize(t *testing.T) {
 		bubble(t, func(w *world) {
 			w.fill("a-0", 2)
 			w.checkpoint(everything)
-			w.opt.Retention.For = fixed(Rule{Tiered: true, Age: time.Duration(Unlimited), Size: 3 * segmentSize})
+			w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: 3 * segmentSize})
 			w.open()
 			w.after(10 * time.Second)
 			w.want("a-0", "uul")
@@ -127,7 +128,7 @@ func TestEvictionWaitsForCheckpoints(t *testing.T) {
 		w.fill("a-0", 3)
 		w.checkpoint(map[string]uint64{"a-0": 5})
 		w.commit(everything)
-		w.opt.Retention.For = fixed(Rule{Tiered: true})
+		w.opt.Retention.For = fixed(evict.Rule{Tiered: true})
 		w.open()
 		w.after(time.Hour)
 		w.want("a-0", "uuul")
@@ -149,7 +150,7 @@ func TestEvictionFailureIsTriedAgain(t *testing.T) {
 		w.after(time.Second)
 		w.close()
 		// A local segment whose marker is found at startup is compared with the store.
-		w.opt.Retention.For = fixed(Rule{Tiered: true})
+		w.opt.Retention.For = fixed(evict.Rule{Tiered: true})
 		var back atomic.Bool
 		w.store.SetHook(func(_ context.Context, op, key string) error {
 			if !back.Load() && op == "head" && strings.HasSuffix(key, ".log") {
@@ -164,7 +165,7 @@ func TestEvictionFailureIsTriedAgain(t *testing.T) {
 			t.Errorf("%d tries in ten minutes", n)
 		}
 		back.Store(true)
-		w.after(maxBackoff + checkInterval)
+		w.after(evict.MaxBackoff + evict.CheckInterval)
 		w.want("a-0", "rrl")
 	})
 }

@@ -29,7 +29,7 @@ func (c *flowCounters) noteFinished(r result) {
 // uploads and the users of [Background.Throttle] together use up the bandwidth limit.
 func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	u := b.uploader
-	atBandwidth = b.options().Bandwidth != NoRateLimit && u.limiter.Tokens() < float64(u.limiter.Burst())/2
+	atBandwidth = b.options().Bandwidth != flow.Unlimited && u.limiter.Tokens() < float64(u.limiter.Burst())/2
 	s.Limit = u.currentLimit(time.Now())
 	s.WaitsForDisk = b.volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) && u.active() > 0
 	if s.WaitsForDisk {
@@ -41,7 +41,7 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	s.Read = b.volume.Transfers.VerifiedBytes()
 	s.Sent = u.flow.sent.Load()
 	finished := u.flow.finished.Load()
-	sealed, active := u.unuploadedBytes()
+	sealed, active := u.UnuploadedBytes()
 	s.Waiting = sealed
 	s.Due = finished + sealed
 	s.Written = s.Due + active
@@ -55,11 +55,11 @@ func (u *uploader) isIdle() bool {
 	return len(u.queues) == 0
 }
 
-// unuploadedBytes returns the size of the tiered partitions' segments that have no upload.
+// UnuploadedBytes returns the size of the tiered partitions' segments that have no upload.
 // Uncommitted segments count as active, because they are no backlog of the uploads.
-func (u *uploader) unuploadedBytes() (sealed, active int64) {
+func (u *uploader) UnuploadedBytes() (sealed, active int64) {
 	for _, p := range u.b.volume.Table.Partitions() {
-		if u.b.opt.Retention.untieredReason(p) != "" {
+		if u.b.opt.Retention.UntieredReason(p) != "" {
 			continue
 		}
 		for _, s := range p.NotUploaded() {

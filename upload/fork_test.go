@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // copyTo returns a copy of a volume's disk with another prefix in its settings. It is not open.
@@ -26,8 +27,8 @@ func (w *world) copyTo(prefix string) *world {
 }
 
 // evictAll uploads and evicts every sealed segment.
-func evictAll() Retention {
-	return Retention{For: func(string) Rule { return Rule{Tiered: true} }}
+func evictAll() evict.Retention {
+	return evict.Retention{For: func(string) evict.Rule { return evict.Rule{Tiered: true} }}
 }
 
 // Copies of three brokers' disks run under another prefix and delete a topic, first without and
@@ -93,7 +94,7 @@ func forkAndDelete(w *world, staging []*world, before []string) {
 		w.wantShared("forked", "b-0", 3, 18)
 	}
 	for _, c := range staging {
-		if kept := c.b.Housekeeper.HousekeepingResult(); kept.Swept.IsZero() || kept.Missing > 0 {
+		if kept := c.b.Housekeeper.Result(); kept.Swept.IsZero() || kept.Missing > 0 {
 			w.t.Errorf("a fork's housekeeping: %+v", kept)
 		}
 		c.deleteFirst("b-0", 4)

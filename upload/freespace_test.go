@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // A volume that has no space left for write-back is checked periodically, even while nothing may be
@@ -39,7 +40,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 			t.Fatalf("full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}
 		w.do(os.Remove(eaten))
-		w.after(2 * checkInterval)
+		w.after(2 * evict.CheckInterval)
 		if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
 			t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // The objects of deleted segments stay for the whole grace period, and are then deleted in batches.
@@ -20,7 +21,7 @@ func TestGC(t *testing.T) {
 		w.checkpoint(map[string]uint64{"a-0": 100})
 		w.commit(everything)
 		w.opt.DeleteBatch = 10
-		w.opt.Retention.For = fixed(Rule{Tiered: true})
+		w.opt.Retention.For = fixed(evict.Rule{Tiered: true})
 		w.open()
 		w.after(time.Minute)
 		w.want("a-0", strings.Repeat("r", 10)+strings.Repeat("u", 15)+"l")
@@ -77,7 +78,7 @@ func TestGCWaits(t *testing.T) {
 			bubble(t, func(w *world) {
 				w.fill("a-0", 1)
 				w.checkpoint(everything)
-				w.opt.Retention.For = fixed(Rule{Tiered: true})
+				w.opt.Retention.For = fixed(evict.Rule{Tiered: true})
 				w.open()
 				w.after(15 * time.Second)
 				w.want("a-0", "rl")

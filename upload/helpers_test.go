@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // network is a link that all requests share, to a store that may also limit each request.
@@ -62,9 +64,9 @@ func (n *network) send(ctx context.Context, body io.ReaderAt, size int64) error 
 		n.mu.Lock()
 		n.maxIdle = max(n.maxIdle, time.Since(began))
 		n.sent += int64(got)
-		n.free = later(n.free, time.Now()).Add(timeFor(int64(got), n.total))
-		ownLimit := later(arrivals[3], time.Now()).Add(timeFor(int64(got), cmp.Or(n.perRequest, NoRateLimit)))
-		arrivals = [4]time.Time{arrivals[1], arrivals[2], arrivals[3], later(n.free, ownLimit)}
+		n.free = loop.Later(n.free, time.Now()).Add(timeFor(int64(got), n.total))
+		ownLimit := loop.Later(arrivals[3], time.Now()).Add(timeFor(int64(got), cmp.Or(n.perRequest, flow.Unlimited)))
+		arrivals = [4]time.Time{arrivals[1], arrivals[2], arrivals[3], loop.Later(n.free, ownLimit)}
 		n.mu.Unlock()
 		sleepUntil(arrivals[0])
 	}

@@ -47,7 +47,7 @@ func TestHousekeepingShared(t *testing.T) {
 		}
 		for _, p := range all {
 			p.want("a-0", "uuul")
-			if h := p.b.Housekeeper.HousekeepingResult(); h.Missing != 0 || h.Swept.IsZero() || h.SharedBytes != 3*segmentSize || h.SharedPart < h.SharedBytes/2 || h.SharedPart == h.SharedBytes {
+			if h := p.b.Housekeeper.Result(); h.Missing != 0 || h.Swept.IsZero() || h.SharedBytes != 3*segmentSize || h.SharedPart < h.SharedBytes/2 || h.SharedPart == h.SharedBytes {
 				t.Errorf("%+v", h)
 			}
 		}

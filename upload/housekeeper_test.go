@@ -16,13 +16,14 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 const day = 24 * time.Hour
 
 // enableHousekeeping configures a daily comparison with the store.
 func (w *world) enableHousekeeping() {
-	w.opt.Housekeeping = Housekeeping{
+	w.opt.Housekeeping = housekeep.Options{
 		Store: bucket.Plain(w.store), Prefix: "p", Interval: 5 * time.Minute, Requests: 100, SweepInterval: day, MinAge: day, VerifyInterval: day,
 	}
 }
@@ -217,7 +218,7 @@ func TestHousekeepingFails(t *testing.T) {
 		if active := alert.Active(w.opt.Log); len(active) > 0 {
 			t.Errorf("the alerts after a successful pass are %+v", active)
 		}
-		if h := w.b.Housekeeper.HousekeepingResult(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
+		if h := w.b.Housekeeper.Result(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
 			t.Errorf("%d passes, %+v", w.passes(), h)
 		}
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // sharedSegments is how many sealed segments each replica begins with.
@@ -59,7 +60,7 @@ type sharedLife struct {
 
 func (l *sharedLife) live() {
 	l.tier.Share.Wait = 0
-	l.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: time.Hour, Size: Unlimited} }
+	l.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true, Age: time.Hour, Size: evict.Unlimited} }
 	l.all = peers(l.world, 3, func(w *world) {
 		w.fill("a-0", sharedSegments)
 		w.checkpoint(map[string]uint64{"a-0": 1000})

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tierfs/tierfs/internal/testutil/rapidtest"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // lifeTime returns how long the test searches for a failing run.
@@ -102,9 +103,9 @@ func (m *life) actions() map[string]func(*rapid.T) {
 		"evict":           m.evict,
 		"evict backwards": m.evictBackwards,
 		"undermine":       m.evictAfterLocalGap,
-		"evict by age":    func(*rapid.T) { m.evictByRule(Rule{Tiered: true, Age: time.Minute, Size: Unlimited}) },
+		"evict by age":    func(*rapid.T) { m.evictByRule(evict.Rule{Tiered: true, Age: time.Minute, Size: evict.Unlimited}) },
 		"evict by size": func(t *rapid.T) {
-			m.evictByRule(Rule{Tiered: true, Age: time.Duration(Unlimited), Size: rapid.Int64Range(0, 5000).Draw(t, "size")})
+			m.evictByRule(evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: rapid.Int64Range(0, 5000).Draw(t, "size")})
 		},
 		"tier out":  m.tierOut,
 		"rehydrate": m.rehydrate,

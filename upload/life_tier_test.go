@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // This file runs the background operations sequentially. That is sufficient because the loops
@@ -90,7 +91,7 @@ func (m *life) segment(t *rapid.T, ok func(volume.Segment) bool) (*volume.Partit
 // the queue has nothing to do now.
 func (m *life) uploadNext(p *volume.Partition) bool {
 	u := m.b.uploader
-	if !m.b.Gate.mayAct() {
+	if !m.b.Gate.MayAct() {
 		return false
 	}
 	m.background("look", func() error { u.refresh(p, true, u.watermarks()); return nil })
@@ -222,10 +223,10 @@ func (m *life) evictAfterLocalGap(t *rapid.T) {
 	m.evictBackwards(t)
 }
 
-func (m *life) evictByRule(r Rule) {
-	m.retention.For = func(string) Rule { return r }
+func (m *life) evictByRule(r evict.Rule) {
+	m.retention.For = func(string) evict.Rule { return r }
 	m.background("evict by rule", func() error {
-		m.b.Evictor.scanChanged(context.Background(), m.v.Table.Partitions())
+		m.b.Evictor.ScanChanged(context.Background(), m.v.Table.Partitions())
 		return nil
 	})
 	m.retention = keepAll()
@@ -235,7 +236,7 @@ func (m *life) evictByRule(r Rule) {
 func (m *life) tierOut(*rapid.T) {
 	m.checkpoint()
 	m.uploadAll()
-	m.evictByRule(Rule{Tiered: true})
+	m.evictByRule(evict.Rule{Tiered: true})
 }
 
 func (m *life) rehydrate(t *rapid.T) {
@@ -247,7 +248,7 @@ func (m *life) rehydrate(t *rapid.T) {
 func (m *life) collectGarbage(wait time.Duration) {
 	time.Sleep(wait)
 	m.background("retire", func() error {
-		m.b.collector.pass(context.Background())
+		m.b.collector.Pass(context.Background())
 		return nil
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 const (
@@ -48,7 +49,7 @@ type life struct {
 	cacheLocation int // of the cache
 	v             *volume.Volume
 	b             *Background
-	retention     Retention // supplies the rules of b
+	retention     evict.Retention // supplies the rules of b
 	logs          syncBuffer
 
 	storeFault         int
@@ -221,11 +222,11 @@ func (m *life) start() {
 	})
 	m.must("start", err)
 	m.retention = keepAll()
-	current := Retention{For: func(topic string) Rule { return m.retention.For(topic) }}
+	current := evict.Retention{For: func(topic string) evict.Rule { return m.retention.For(topic) }}
 	m.b = New(complete(Options{
 		Volume: m.v, Store: bucket.Plain(m.store), Log: log, Retention: current, ConditionalWrites: true,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
-		Disk:     func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
+		Disk:     func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100}, nil },
 	}))
 	m.tolerate("claim", m.v.Owner.Check(context.Background()))
 }

@@ -195,7 +195,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
-	if !m.b.Gate.mayAct() || m.b.volume.Scanner.Remaining() > 0 { // the volume manifest must list all partitions
+	if !m.b.Gate.MayAct() || m.b.volume.Scanner.Remaining() > 0 { // the volume manifest must list all partitions
 		return false
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -303,7 +303,7 @@ func (m *Manifests) partition(ctx context.Context, p *volume.Partition, manifest
 	if err := confirmed(); err != nil {
 		return false, err
 	}
-	// A failure must not hold back the backup of new records. keepDeleted retries, and reports it.
+	// A failure must not hold back the backup of new records. KeepDeleted retries, and reports it.
 	if err := m.b.volume.Deleted.SyncRemovals(ctx, p.Path()); err != nil {
 		m.b.volume.Deleted.Wake()
 	}
@@ -421,7 +421,7 @@ func digestOf(m any) uint64 {
 func (m *Manifests) report(ctx context.Context, err error) {
 	switch {
 	case errors.Is(err, ownership.ErrNotOwner):
-		m.b.Gate.learnedNotOwner(err)
+		m.b.Gate.LearnedNotOwner(err)
 	case err != nil && ctx.Err() == nil && !m.failing:
 		m.failing = true
 		m.b.opt.Log.Warn("cannot write manifests; retrying. If this disk is lost meanwhile, a restore needs more requests to the store", "err", err, alert.Ongoing("manifests"))

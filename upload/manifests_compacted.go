@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // publish brings the manifest of a partition up to date. If a compacted partition has no consistent
@@ -52,10 +53,10 @@ func (m *Manifests) retryUnsettled() {
 // only for moments.
 func (m *Manifests) awaitRound(ctx context.Context, delay time.Duration) bool {
 	round := time.After(delay)
-	pace := pacer{every: watchMinInterval}
-	uploaded := m.b.uploader.changed.wait()
+	pace := loop.Pacer{Every: watchMinInterval}
+	uploaded := m.b.uploader.changed.Wait()
 	for {
-		events, later := pace.events(uploaded)
+		events, later := pace.Events(uploaded)
 		m.exclusively(ctx, func() {
 			if len(m.unsettled) == 0 && !m.required { // Sync may postpone one at any time
 				events = nil
@@ -67,18 +68,18 @@ func (m *Manifests) awaitRound(ctx context.Context, delay time.Duration) bool {
 			return false
 		case <-round:
 			return true
-		case <-timerAt(later):
+		case <-loop.TimerAt(later):
 		case <-events:
-			uploaded = m.b.uploader.changed.wait()
+			uploaded = m.b.uploader.changed.Wait()
 			m.exclusively(ctx, func() { m.settle(ctx) })
-			pace.handled(0)
+			pace.Handled(0)
 		}
 	}
 }
 
 // settle writes the postponed manifests of the partitions that have settled.
 func (m *Manifests) settle(ctx context.Context) {
-	if !m.b.Gate.mayAct() || m.b.volume.Scanner.Remaining() > 0 || m.b.volume.Resume(ctx) != nil {
+	if !m.b.Gate.MayAct() || m.b.volume.Scanner.Remaining() > 0 || m.b.volume.Resume(ctx) != nil {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 // The store has a removed segment in a history manifest before the partition's manifest loses it.
@@ -38,7 +40,7 @@ func TestHistoryManifestIsStoredFirst(t *testing.T) {
 		if !m.Sync(w.t.Context()) {
 			w.t.Fatalf("no manifests after the removal:\n%s", w.logs.String())
 		}
-		w.after(2 * removalDelay)
+		w.after(2 * housekeep.RemovalDelay)
 		if want := []string{"alive", "history", "manifest"}; !slices.Equal(kinds, want) {
 			w.t.Errorf("the PUTs are %v, want %v", kinds, want)
 		}

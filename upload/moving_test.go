@@ -5,6 +5,8 @@ package upload
 import (
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // Segments that the broker copies here from another log directory are evicted before they fill the
@@ -24,7 +26,7 @@ func TestMovingSegmentsAreEvictedEarly(t *testing.T) {
 				w.fill(copied, 3)
 				w.fill("a-0", 3)
 				w.checkpoint(map[string]uint64{"m-0": 1000, "a-0": 1000})
-				w.opt.Disk = func() (Disk, error) { return Disk{Used: 1 << 30, Total: 1<<30 + c.free}, nil }
+				w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: 1 << 30, Total: 1<<30 + c.free}, nil }
 				w.open()
 				w.after(time.Minute)
 				w.want(copied, c.want)
@@ -41,7 +43,7 @@ func TestCopiedReplicaIsEvictedEarly(t *testing.T) {
 			w.fill(dir, 3)
 		}
 		w.checkpoint(map[string]uint64{"copying-0": 1000, "done-0": 1000})
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1 << 30, Total: 1<<30 + 4096}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: 1 << 30, Total: 1<<30 + 4096}, nil }
 		w.open()
 		table := w.b.volume.Table
 		table.SetCopying("copying-0", true)

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // complete sets the required options that a test has left out. By default nothing is tiered, the store is
@@ -26,8 +27,8 @@ func complete(o Options) Options {
 	orElse(&o.Unreachable, func() (time.Time, bool) { return time.Time{}, false })
 	orElse(&o.PageCache, func() int64 { return 0 })
 
-	orElse(&o.Retention.For, func(string) Rule { return Rule{} })
-	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r Rule) (Rule, bool) { return r, true })
+	orElse(&o.Retention.For, func(string) evict.Rule { return evict.Rule{} })
+	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r evict.Rule) (evict.Rule, bool) { return r, true })
 	orElse(&o.Retention.Risk, func(string) layout.Reason { return "" })
 
 	h := &o.Housekeeping

@@ -11,7 +11,9 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // finish handles the result of an upload and refreshes its partition.
@@ -33,7 +35,7 @@ func (u *uploader) finish(ctx context.Context, r result) {
 	if !u.advance(r) {
 		u.refresh(r.q.p, false, u.watermarks())
 	}
-	u.changed.fire()
+	u.changed.Fire()
 }
 
 // applyResult updates the queue and the outage state after an upload has ended.
@@ -110,7 +112,7 @@ func (u *uploader) refused(r result, why layout.Reason) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delay := refusalBackoff
-	if awaitsCheckpoint(why) {
+	if evict.AwaitsCheckpoint(why) {
 		r.q.reject(r.a.s, r.a.changes, why, true)
 		delay = checkpointBackoff
 	}
@@ -148,12 +150,12 @@ func (u *uploader) failed(r result) {
 		q.windowClosed = true
 	}
 	if outage {
-		u.outage.until = now.Add(backoff(u.outage.failures, opt.BackoffMax))
+		u.outage.until = now.Add(loop.Backoff(u.outage.failures, opt.BackoffMax))
 		u.outage.failures++
 	}
-	shouldLog := failures == 1 || now.Sub(q.logged) >= logEvery
+	shouldLog := failures == 1 || now.Sub(q.logged) >= loop.LogEvery
 	if outage && u.outage.failures > 1 { // one line in the log for all partitions
-		shouldLog = now.Sub(u.logged) >= logEvery
+		shouldLog = now.Sub(u.logged) >= loop.LogEvery
 	}
 	if shouldLog {
 		q.logged = now

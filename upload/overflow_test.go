@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 func anyOffset(uint64) bool { return true }
@@ -26,9 +27,9 @@ func (w *world) smallDisk() (capacity *atomic.Int64, path *atomic.Pointer[string
 	capacity.Store(1000)
 	path.Store(&w.path)
 	w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 50, 50
-	w.opt.Disk = func() (Disk, error) {
+	w.opt.Disk = func() (evict.Disk, error) {
 		local, err := filepath.Glob(filepath.Join(*path.Load(), "*", "*.log"))
-		return Disk{Used: 5000 + int64(len(local)) - capacity.Load(), Total: 10000}, err
+		return evict.Disk{Used: 5000 + int64(len(local)) - capacity.Load(), Total: 10000}, err
 	}
 	return capacity, path
 }
@@ -137,7 +138,9 @@ func TestOverflowIsTheLastResort(t *testing.T) {
 		defer r.crash()
 		r.pass(1, anyOffset)
 		r.crash()
-		r.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited} }
+		r.opt.Retention.For = func(string) evict.Rule {
+			return evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: evict.Unlimited}
+		}
 		r.fill("u-0", 2)
 		r.checkpoint(map[string]uint64{"t-0": 16, "u-0": 2 * perSegment}) // uncommitted segments are no backlog
 		r.mount()

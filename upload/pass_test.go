@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // passes is a seeded volume with a Background whose loops do not run. The test runs their passes
@@ -44,8 +45,8 @@ func seeded(tb testing.TB, partitions, perPartition int) *passes {
 	w.do(err)
 	tb.Cleanup(func() { _ = w.v.Close() })
 	w.do(w.v.Owner.Check(tb.Context()))
-	w.b = New(complete(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: Retention{For: func(string) Rule {
-		return Rule{Tiered: true, Age: time.Hour, Size: 1 << 30}
+	w.b = New(complete(Options{Volume: w.v, Store: bucket.Plain(w.store), Retention: evict.Retention{For: func(string) evict.Rule {
+		return evict.Rule{Tiered: true, Age: time.Hour, Size: 1 << 30}
 	}}}))
 	w.watch = w.v.Table.Watch()
 	tb.Cleanup(w.watch.Close)
@@ -96,8 +97,8 @@ func (w *passes) pass(ctx context.Context) {
 		w.b.uploader.refresh(p, true, w.b.uploader.watermarks())
 	}
 	w.b.uploader.dispatch(ctx)
-	w.b.Evictor.scanChanged(ctx, changed)
-	w.b.Evictor.tick(ctx)
+	w.b.Evictor.ScanChanged(ctx, changed)
+	w.b.Evictor.Tick(ctx)
 }
 
 // What a pass costs depends on what changed, not on how many segments are remote.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // Above the disk's high mark, segments are evicted down to the low mark and no further.
@@ -20,9 +21,9 @@ func TestPressure(t *testing.T) {
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
 		var extra atomic.Int64
-		w.opt.Disk = func() (Disk, error) {
+		w.opt.Disk = func() (evict.Disk, error) {
 			s := w.b.Status()
-			return Disk{Used: s.Bytes["local"] + extra.Load(), Total: 100 * 4096}, nil
+			return evict.Disk{Used: s.Bytes["local"] + extra.Load(), Total: 100 * 4096}, nil
 		}
 		w.open()
 		w.after(10 * time.Second)
@@ -52,10 +53,10 @@ func TestPressureMakesUploadsUrgent(t *testing.T) {
 		}
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: 95 << 30, Total: 100 << 30}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: 95 << 30, Total: 100 << 30}, nil }
 		g := w.blockPuts()
 		w.open()
-		w.after(checkInterval + time.Second)
+		w.after(evict.CheckInterval + time.Second)
 		w.b.uploader.mu.Lock()
 		for p, l := range w.b.uploader.queues {
 			if !l.urgentUntil.After(time.Now()) {
@@ -89,12 +90,12 @@ func TestPressureTakesTheOldest(t *testing.T) {
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 50, 50
 		var excess atomic.Int64
-		w.opt.Disk = func() (Disk, error) { // each eviction removes one byte of the excess
+		w.opt.Disk = func() (evict.Disk, error) { // each eviction removes one byte of the excess
 			evicted, err := filepath.Glob(filepath.Join(w.path, "*", "*.remote"))
-			return Disk{Used: 5000 + excess.Load() - int64(len(evicted)), Total: 10000}, err
+			return evict.Disk{Used: 5000 + excess.Load() - int64(len(evicted)), Total: 10000}, err
 		}
 		w.open()
-		w.after(checkInterval)
+		w.after(evict.CheckInterval)
 		for _, want := range []map[string]string{
 			{"a-0": "ruul", "b-0": "uul", "c-0": "uul"},
 			{"a-0": "rrul", "b-0": "uul", "c-0": "uul"},
@@ -103,7 +104,7 @@ func TestPressureTakesTheOldest(t *testing.T) {
 			{"a-0": "rrul", "b-0": "rrl", "c-0": "rul"},
 		} {
 			excess.Add(1)
-			w.after(checkInterval)
+			w.after(evict.CheckInterval)
 			for dir, states := range want {
 				w.want(dir, states)
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // partitionQueue is the upload queue of one partition. It tracks the oldest segment to upload and
@@ -212,7 +213,7 @@ func (q *partitionQueue) fail(err error, began, now time.Time, most time.Duratio
 	q.lastFailure = now
 	q.lastTry = began
 	q.lastErr = err
-	q.notBefore = now.Add(backoff(q.failures-1, most))
+	q.notBefore = now.Add(loop.Backoff(q.failures-1, most))
 	q.queuedSince = now
 	q.refused = ""
 	q.refusedSince = time.Time{}

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // While a rehydration waits for the store, the broker appends, rolls, and reads every segment,
@@ -42,7 +43,7 @@ func TestRehydrateWhileBrokerRuns(t *testing.T) {
 			})
 			ended := make(chan error, 1)
 			go func() {
-				_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: off})
+				_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("a"), Off: off})
 				ended <- err
 			}()
 			synctest.Wait()

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // evicted sets up a volume whose sealed segments are all remote, with the background loops running.
@@ -30,7 +31,7 @@ func (w *world) evicted(partitions ...string) {
 	}
 	w.checkpoint(everything)
 	if disk, _ := w.opt.Disk(); disk.Total < 1<<20 { // the test has not set the disk size
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100 << 20}, nil }
 	}
 	w.open()
 	_, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
@@ -59,7 +60,7 @@ func TestRehydrateOldestFirst(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{})
 
 		var stems []string
 		for _, second := range slices.Sorted(maps.Keys(waves)) {
@@ -75,12 +76,12 @@ func TestRehydrateOldestFirst(t *testing.T) {
 // Rehydrated segments stay local for a day, although retention keeps nothing local.
 func TestRehydrate(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }
+		w.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true} }
 		w.evicted("a-0", "b-0")
 		var done, total int64
-		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
 		w.do(err)
-		three := Amount{3, 3 * segmentSize}
+		three := evict.Amount{3, 3 * segmentSize}
 		if r.Back != three || r.GivenUp.Segments != 0 || len(r.Stayed) != 0 || done != total || total != three.Bytes {
 			t.Errorf("%+v, progress %d of %d", r, done, total)
 		}
@@ -96,7 +97,7 @@ func TestRehydrate(t *testing.T) {
 // rehydrated between the selection and its turn stays local too.
 func TestRehydrateDuringEvictorPass(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100 << 20}, nil }
 		changeRule := w.changingRule(keepAll().For(""))
 		w.fill("a-0", 3)
 		w.checkpoint(everything)
@@ -112,14 +113,14 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 			}
 			return nil
 		})
-		changeRule(Rule{Tiered: true})
+		changeRule(evict.Rule{Tiered: true})
 		w.after(0)
 		if !blocked.Load() {
 			t.Error("the evictor has not begun to evict the first segment")
 		}
 		p := w.partition("a-0")
 		err := w.v.Transfers.Evict(w.t.Context(), p, p.Segments()[1])
-		r, backErr := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
+		r, backErr := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{})
 		close(resume)
 		if err != nil || backErr != nil || r.Back.Segments != 1 {
 			t.Errorf("eviction: %v; rehydration: %+v, %v", err, r, backErr)
@@ -136,7 +137,7 @@ func TestRehydrateDuringEvictorPass(t *testing.T) {
 func TestRehydrateOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "b-0")
-		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: true})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("a"), Off: true})
 		w.do(err)
 		if r.Back.Segments != 3 || r.GivenUp.Segments != 3 || r.Partitions != 1 {
 			t.Errorf("%+v", r)
@@ -186,13 +187,13 @@ func TestRehydrateNoSpace(t *testing.T) {
 	bubble(t, func(w *world) {
 		var used atomic.Int64
 		const total = 100 << 20
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load(), Total: total}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: used.Load(), Total: total}, nil }
 		w.opt.Retention.DiskHigh = 90
 		w.evicted("a-0")
 		used.Store(total/100*90 - 2*segmentSize)
-		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
-		var noSpace *NoSpaceError
-		if !errors.As(err, &noSpace) || *noSpace != (NoSpaceError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Off: true})
+		var noSpace *evict.NoSpaceError
+		if !errors.As(err, &noSpace) || *noSpace != (evict.NoSpaceError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
 			t.Errorf("%v", err)
 		}
 		w.want("a-0", "rrrl")
@@ -216,14 +217,14 @@ func TestRehydrateInterrupted(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := w.b.Evictor.Rehydrate(ctx, RehydrateOptions{Off: true}); !errors.Is(err, context.Canceled) {
+		if _, err := w.b.Evictor.Rehydrate(ctx, evict.RehydrateOptions{Off: true}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%v", err)
 		}
 		w.store.SetHook(nil)
 		if s := w.states("a-0"); s[2] != 'r' {
 			t.Errorf("segments are %s", s)
 		}
-		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Off: true})
 		w.do(err)
 		w.want("a-0", "llll")
 		if r.Back.Segments < 1 {
@@ -246,13 +247,13 @@ func TestRehydrateFailures(t *testing.T) {
 			}
 			return nil
 		})
-		r, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{})
+		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
-		if want := map[layout.Reason]Amount{status.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
+		if want := map[layout.Reason]evict.Amount{status.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
-		if _, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {
+		if _, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("none")}); !errors.Is(err, evict.ErrNoTopic) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -264,17 +265,17 @@ func TestRehydrateKeepsLocalSegments(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
 		w.checkpoint(everything)
-		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Age: 2 * time.Hour, Size: Unlimited} }
+		w.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true, Age: 2 * time.Hour, Size: evict.Unlimited} }
 		w.open()
 		w.after(time.Minute)
 		w.want("a-0", "uuul")
 
-		_, err := w.b.Evictor.Rehydrate(w.t.Context(), RehydrateOptions{Resumed: true})
+		_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Resumed: true})
 		w.do(err)
 
 		w.after(3 * time.Hour)
 		w.want("a-0", "uuul")
-		w.after(rehydratedRetention)
+		w.after(evict.RehydratedRetention)
 		w.want("a-0", "rrrl")
 	})
 }

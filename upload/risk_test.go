@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // A known loss stops every eviction of its topic. A suspected loss does so only while the disk
@@ -20,18 +21,18 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		}
 		w.checkpoint(everything)
 		var ended, full atomic.Bool
-		w.opt.Retention = Retention{DiskHigh: 90, DiskLow: 80, For: func(string) Rule { return Rule{Tiered: true} }}
+		w.opt.Retention = evict.Retention{DiskHigh: 90, DiskLow: 80, For: func(string) evict.Rule { return evict.Rule{Tiered: true} }}
 		w.opt.Retention.Risk = func(topic string) layout.Reason {
 			if ended.Load() {
 				return ""
 			}
 			return map[string]layout.Reason{"a": status.ReasonAtRisk, "b": status.ReasonInDoubt}[topic]
 		}
-		w.opt.Disk = func() (Disk, error) {
+		w.opt.Disk = func() (evict.Disk, error) {
 			if full.Load() {
-				return Disk{Used: 95 << 30, Total: 100 << 30}, nil
+				return evict.Disk{Used: 95 << 30, Total: 100 << 30}, nil
 			}
-			return Disk{Used: 85 << 30, Total: 100 << 30}, nil
+			return evict.Disk{Used: 85 << 30, Total: 100 << 30}, nil
 		}
 		w.open()
 		w.after(time.Minute)
@@ -39,7 +40,7 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		w.do(err)
 		result, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		for _, got := range []map[layout.Reason]Amount{plan.Stayed, result.Stayed} {
+		for _, got := range []map[layout.Reason]evict.Amount{plan.Stayed, result.Stayed} {
 			if got[status.ReasonAtRisk].Segments != 2 || got[status.ReasonInDoubt].Segments != 2 {
 				t.Errorf("got the reasons %v", got)
 			}
@@ -56,7 +57,7 @@ func TestRiskRestrictsEviction(t *testing.T) {
 		w.want("b-0", "rrl")
 		full.Store(false)
 		ended.Store(true)
-		w.after(2 * checkInterval)
+		w.after(2 * evict.CheckInterval)
 		w.want("a-0", "rrl")
 	})
 }
@@ -70,14 +71,14 @@ func TestDoubtWithoutDiskThreshold(t *testing.T) {
 		w.checkpoint(map[string]uint64{"a-0": 1000, "kept-0": 1000})
 		var used atomic.Int64
 		used.Store(85)
-		w.opt.Retention = Retention{DiskHigh: 100, DiskLow: 80, Risk: func(string) layout.Reason { return status.ReasonInDoubt }}
-		w.opt.Retention.For = func(topic string) Rule {
+		w.opt.Retention = evict.Retention{DiskHigh: 100, DiskLow: 80, Risk: func(string) layout.Reason { return status.ReasonInDoubt }}
+		w.opt.Retention.For = func(topic string) evict.Rule {
 			if topic == "kept" {
-				return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}
+				return evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: evict.Unlimited}
 			}
-			return Rule{Tiered: true}
+			return evict.Rule{Tiered: true}
 		}
-		w.opt.Disk = func() (Disk, error) { return Disk{Used: used.Load() << 30, Total: 100 << 30}, nil }
+		w.opt.Disk = func() (evict.Disk, error) { return evict.Disk{Used: used.Load() << 30, Total: 100 << 30}, nil }
 		w.open()
 		w.after(time.Minute)
 		w.want("a-0", "uul")

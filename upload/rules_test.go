@@ -6,14 +6,16 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // changingRule sets the rule of all topics. The returned function changes it, as a reload does.
-func (w *world) changingRule(first Rule) (change func(Rule)) {
-	var rule atomic.Pointer[Rule]
+func (w *world) changingRule(first evict.Rule) (change func(evict.Rule)) {
+	var rule atomic.Pointer[evict.Rule]
 	rule.Store(&first)
-	w.opt.Retention.For = func(string) Rule { return *rule.Load() }
-	return func(next Rule) {
+	w.opt.Retention.For = func(string) evict.Rule { return *rule.Load() }
+	return func(next evict.Rule) {
 		rule.Store(&next)
 		w.b.Tune(Tuning{})
 	}
@@ -23,13 +25,13 @@ func (w *world) changingRule(first Rule) (change func(Rule)) {
 func TestChangedRuleTakesEffect(t *testing.T) {
 	keep := keepAll().For("")
 	for name, c := range map[string]struct {
-		from, to      Rule
+		from, to      evict.Rule
 		before, after string
 	}{
-		"tiering on":            {Rule{}, keep, "lll", "uul"},
-		"tiering on, and due":   {Rule{}, Rule{Tiered: true}, "lll", "rrl"},
-		"a shorter age":         {keep, Rule{Tiered: true, Size: Unlimited}, "uul", "rrl"},
-		"a size where none was": {keep, Rule{Tiered: true, Age: keep.Age, Size: segmentSize}, "uul", "rul"},
+		"tiering on":            {evict.Rule{}, keep, "lll", "uul"},
+		"tiering on, and due":   {evict.Rule{}, evict.Rule{Tiered: true}, "lll", "rrl"},
+		"a shorter age":         {keep, evict.Rule{Tiered: true, Size: evict.Unlimited}, "uul", "rrl"},
+		"a size where none was": {keep, evict.Rule{Tiered: true, Age: keep.Age, Size: segmentSize}, "uul", "rul"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -53,7 +55,7 @@ func TestSizePerPartition(t *testing.T) {
 		w.fill("a-0", 5)
 		w.fill("a-1", 3)
 		w.checkpoint(everything)
-		w.opt.Retention.For = fixed(Rule{Tiered: true, Age: time.Duration(Unlimited), Size: 4 * segmentSize, PerPartition: true})
+		w.opt.Retention.For = fixed(evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: 4 * segmentSize, PerPartition: true})
 		w.open()
 		w.after(10 * time.Second)
 		w.want("a-0", "ruuuul")

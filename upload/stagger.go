@@ -17,9 +17,9 @@ func (q *partitionQueue) stagger(a *attempt, until time.Time) {
 	q.rejected[a.s.Start] = r
 }
 
-// skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
+// SkipStagger lets the partition's segments that are already sealed be uploaded without a stagger
 // delay.
-func (u *uploader) skipStagger(p *volume.Partition) {
+func (u *uploader) SkipStagger(p *volume.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -28,7 +28,7 @@ func (u *uploader) skipStagger(p *volume.Partition) {
 	}
 }
 
-// skipStaggerLocked is skipStagger for a caller that holds u.mu.
+// skipStaggerLocked is SkipStagger for a caller that holds u.mu.
 func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
 	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == status.ReasonStaggered })
@@ -36,6 +36,6 @@ func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 		q.refused = ""
 		q.refusedSince = time.Time{}
 		q.notBefore = time.Time{}
-		u.wakeup.wake()
+		u.wakeup.Wake()
 	}
 }

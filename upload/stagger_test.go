@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 const newPartitions = 6
@@ -189,7 +190,7 @@ func TestStaggerFollowsPartitions(t *testing.T) {
 			p.do(err)
 			p.create("new-0", filepath.Base(logName("new-0", 0)), nil).close()
 		}
-		w.after(2*announceChanges + announceFirst)
+		w.after(2*housekeep.AnnounceChanges + housekeep.AnnounceFirst)
 		for _, p := range all[:2] {
 			if stagger := longestStagger(p, "new-0"); stagger != share.StaggerWindow/2 {
 				t.Errorf("one of two replicas waits for up to %v", stagger)
@@ -212,7 +213,7 @@ func TestNoStaggerBelowAttachedEnd(t *testing.T) {
 			p.open()
 			defer p.close()
 		}
-		w.after(2 * announceChanges)
+		w.after(2 * housekeep.AnnounceChanges)
 		delays := map[bool]time.Duration{}
 		for start := range uint64(2 * end) {
 			delays[start < end] += w.v.Transfers.StaggerDelay(w.partition("a-0"), volume.Segment{Start: start})

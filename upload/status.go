@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // Status returns the part of the mount's status that says where the segments are, and which background work
@@ -47,9 +48,9 @@ func (b *Background) stalled(s *status.Status, now time.Time) (bool, string) {
 	switch long, why := b.uploader.stall(now); {
 	case s.Disowned:
 		return true, s.OwnerWhy
-	case ownerErr != nil && now.Sub(unknownSince) >= stalledAfter:
+	case ownerErr != nil && now.Sub(unknownSince) >= loop.StalledAfter:
 		return true, ownerErr.Error()
-	case long >= stalledAfter:
+	case long >= loop.StalledAfter:
 		return true, why
 	case unreachable: // package health recognizes this text
 		return true, "the store has been unreachable since " + since.UTC().Format(time.RFC3339)

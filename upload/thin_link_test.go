@@ -55,7 +55,7 @@ func TestThinLink(t *testing.T) {
 			for range segments / 2 {
 				w.after(0)
 				for i := 0; urgent && i < partitions; i++ {
-					w.b.uploader.makeUrgent(w.partition(fmt.Sprint("a-", i)))
+					w.b.uploader.MakeUrgent(w.partition(fmt.Sprint("a-", i)))
 				}
 				w.after(needed / segments)
 			}
@@ -115,7 +115,7 @@ func TestSmallAndUrgentUploadsPassTheBacklog(t *testing.T) {
 			t.Errorf("%d uploads run", n)
 		}
 
-		w.b.uploader.makeUrgent(w.partition("urgent-0"))
+		w.b.uploader.MakeUrgent(w.partition("urgent-0"))
 		w.after(time.Second)
 		w.want("urgent-0", "ul")
 	})

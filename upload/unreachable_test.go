@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // While the store is unreachable, nothing is evicted and the status reports why. Evictions resume
@@ -27,7 +28,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.Evictor.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[status.ReasonUnreachable].Segments != 4 || d > stallTimeout {
+		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[status.ReasonUnreachable].Segments != 4 || d > evict.StallTimeout {
 			t.Errorf("after %v: %+v", d, r)
 		}
 		if s := w.b.Status(); w.notEvictable(status.ReasonUnreachable) != 4 {

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/stall"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 const (
@@ -33,8 +34,8 @@ const (
 type uplink struct {
 	sent     atomic.Int64 // bytes of all senders
 	reading  stopwatch    // their waits for those bytes
-	changed  signal       // fires when a sender joins or may have got a slot
-	dispatch wakeup       // tells the uploader that maxUploads may have risen
+	changed  loop.Signal  // fires when a sender joins or may have got a slot
+	dispatch loop.Wakeup  // tells the uploader that maxUploads may have risen
 
 	mu         sync.Mutex // guards the fields below; taken after the uploader's mu
 	senders    []*sender  // oldest first
@@ -44,7 +45,7 @@ type uplink struct {
 	lastCut    cut
 }
 
-func newUplink(dispatch wakeup) *uplink { return &uplink{dispatch: dispatch, slots: 1} }
+func newUplink(dispatch loop.Wakeup) *uplink { return &uplink{dispatch: dispatch, slots: 1} }
 
 // sender is the body of a segment's PUT.
 type sender struct {
@@ -77,7 +78,7 @@ func (l *uplink) join(ctx context.Context, body objstore.Body) (*sender, error) 
 	l.mu.Lock()
 	l.senders = append(l.senders, s)
 	l.mu.Unlock()
-	l.changed.fire()
+	l.changed.Fire()
 
 	if err := l.await(ctx, nil, s.maySend); err != nil {
 		s.leave()
@@ -89,7 +90,7 @@ func (l *uplink) join(ctx context.Context, body objstore.Body) (*sender, error) 
 // await waits until done returns true or timeout delivers. It fails only if ctx ends.
 func (l *uplink) await(ctx context.Context, timeout <-chan time.Time, done func() bool) error {
 	for {
-		changed := l.changed.wait()
+		changed := l.changed.Wait()
 		if done() {
 			return nil
 		}
@@ -145,7 +146,7 @@ func (l *uplink) assign() (sending, waiting int) {
 
 		if s.slotSince.IsZero() {
 			s.slotSince = now
-			l.changed.fire()
+			l.changed.Fire()
 		}
 		if !s.idle(now) {
 			sending++
@@ -165,7 +166,7 @@ func (s *sender) leave() {
 	l.mu.Lock()
 	l.senders = slices.DeleteFunc(l.senders, func(other *sender) bool { return other == s })
 	l.mu.Unlock()
-	l.changed.fire()
+	l.changed.Fire()
 }
 
 // ReadAt implements io.ReaderAt.
@@ -258,7 +259,7 @@ func (l *uplink) setSlots(slots int, bottleneck status.Limit) {
 	l.assign()
 	l.mu.Unlock()
 
-	l.dispatch.wake()
+	l.dispatch.Wake()
 }
 
 // state returns the arguments of the last setSlots.

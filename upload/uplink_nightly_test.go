@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 // A backlog takes hardly longer than with all uploads in parallel, and behind a bottleneck the first
@@ -17,10 +19,10 @@ func TestUplinkKeepsTheRate(t *testing.T) {
 		segments                int
 		sharing                 float64 // the first segment gets at least 1/sharing of the total
 	}{
-		"30 MiB/s per request":     {NoRateLimit, 30 * MiB, 1024 * MiB, 16, 0},
-		"80 MiB/s per request":     {NoRateLimit, 80 * MiB, 1024 * MiB, 32, 0},
-		"small segments":           {NoRateLimit, 30 * MiB, 2 * MiB, 4000, 0},
-		"3 MiB/s per request":      {NoRateLimit, 3 * MiB, 100 * MiB, 96, 0},
+		"30 MiB/s per request":     {flow.Unlimited, 30 * MiB, 1024 * MiB, 16, 0},
+		"80 MiB/s per request":     {flow.Unlimited, 80 * MiB, 1024 * MiB, 32, 0},
+		"small segments":           {flow.Unlimited, 30 * MiB, 2 * MiB, 4000, 0},
+		"3 MiB/s per request":      {flow.Unlimited, 3 * MiB, 100 * MiB, 96, 0},
 		"a thin link":              {2 * MiB, 0, 256 * MiB, 16, 1.2},
 		"a link for four requests": {12 * MiB, 3 * MiB, 256 * MiB, 32, 4.8},
 		"a link of 40 MiB/s":       {40 * MiB, 30 * MiB, 512 * MiB, 16, 4},

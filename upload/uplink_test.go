@@ -9,6 +9,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // blank is a body whose content does not matter. Its reads share a disk if that is not nil.
@@ -25,7 +27,7 @@ func (b blank) ReadAt(p []byte, _ int64) (int, error) {
 
 // runUplink returns an uplink that adapts until the test ends.
 func runUplink(t *testing.T) *uplink {
-	l := newUplink(newWakeup())
+	l := newUplink(loop.NewWakeup())
 	var running sync.WaitGroup
 	running.Go(func() { l.run(t.Context()) })
 	t.Cleanup(running.Wait)
@@ -73,7 +75,7 @@ func TestUplinkFollowsTheLink(t *testing.T) {
 			minutes     time.Duration
 			least, most int // a probe may be running
 			want        status.Limit
-		}{{2 << 20, 1, 1, 2, status.LimitLink}, {NoRateLimit, 2, 16, 16, status.NoLimit}, {2 << 20, 5, 1, 2, status.LimitLink}} {
+		}{{2 << 20, 1, 1, 2, status.LimitLink}, {flow.Unlimited, 2, 16, 16, status.NoLimit}, {2 << 20, 5, 1, 2, status.LimitLink}} {
 			n.mu.Lock()
 			n.total = step.total
 			n.mu.Unlock()
@@ -93,7 +95,7 @@ func TestSlowDiskIsNotTheLink(t *testing.T) {
 		l := runUplink(t)
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { sendAll(t, l, &network{total: NoRateLimit}, blank{make(chan struct{}, 1)}, 16, 16<<20) })
+		sending.Go(func() { sendAll(t, l, &network{total: flow.Unlimited}, blank{make(chan struct{}, 1)}, 16, 16<<20) })
 
 		time.Sleep(10 * time.Second)
 		if _, got := l.state(); got != status.LimitDiskOrCPU {
@@ -109,7 +111,7 @@ func TestStalledDiskIsNotTheLink(t *testing.T) {
 		disk := make(chan struct{}, 1)
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		sending.Go(func() { sendAll(t, l, &network{total: NoRateLimit}, blank{disk}, 64, 16<<20) })
+		sending.Go(func() { sendAll(t, l, &network{total: flow.Unlimited}, blank{disk}, 64, 16<<20) })
 
 		time.Sleep(10 * time.Second)
 		disk <- struct{}{}
@@ -152,7 +154,7 @@ func mustJoin(ctx context.Context, t *testing.T, l *uplink) *sender {
 
 // twoSenders returns two senders that have begun, and of which the older one has the only slot.
 func twoSenders(youngerCtx context.Context, t *testing.T) (older, younger *sender) {
-	l := newUplink(newWakeup())
+	l := newUplink(loop.NewWakeup())
 	l.setSlots(2, status.NoLimit)
 	older, younger = mustJoin(t.Context(), t, l), mustJoin(youngerCtx, t, l)
 	l.setSlots(1, status.LimitLink)
@@ -234,7 +236,7 @@ func TestRetryAfterTheLastByteNeedsASlot(t *testing.T) {
 func TestProbeWaitsForNewSenders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := runUplink(t)
-		n := &network{total: NoRateLimit, perRequest: 8 << 20, setup: 2 * time.Second}
+		n := &network{total: flow.Unlimited, perRequest: 8 << 20, setup: 2 * time.Second}
 		var sending sync.WaitGroup
 		defer sending.Wait()
 		sending.Go(func() { sendAll(t, l, n, blank{}, 16, 256<<20) })
@@ -273,7 +275,7 @@ func TestGainResetsTheProbeInterval(t *testing.T) {
 			}
 		}
 
-		setTotal(NoRateLimit)
+		setTotal(flow.Unlimited)
 		time.Sleep(maxProbeInterval / 2)
 		if got, _ := l.counts(); got != 16 {
 			t.Errorf("%d segments are sent", got)

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // proxy cuts each PUT of a segment after the time that limit returns.
@@ -150,7 +151,7 @@ func TestDelayedRequestBeginsAgain(t *testing.T) {
 // One broken connection looks like a time limit, which must not slow down a fast store.
 func TestOneCutIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{total: NoRateLimit, perRequest: 30 << 20}
+		n := &network{total: flow.Unlimited, perRequest: 30 << 20}
 		took := putAll(t, behindProxy(sink{}, n, cutFirst(1, 8*time.Second)), 8)
 		if took > time.Minute || n.sent > 17<<29 {
 			t.Errorf("%d MiB were sent in %v", n.sent>>20, took)
@@ -204,7 +205,7 @@ func TestUnconfirmedTimeLimitExpires(t *testing.T) {
 		"confirmed":    {[]time.Duration{0, time.Minute}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := newUplink(newWakeup())
+			l := newUplink(loop.NewWakeup())
 			l.setSlots(2, status.NoLimit)
 			var all sync.WaitGroup
 			for _, start := range c.starts {
@@ -234,7 +235,7 @@ func TestErrorAfterTwoCuts(t *testing.T) {
 		flow.ErrTimeLimit:   slices.Repeat([]error{reset, errNoSlot}, 10),
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			if err := putScripted(t, newUplink(newWakeup()), errs...); !errors.Is(err, want) {
+			if err := putScripted(t, newUplink(loop.NewWakeup()), errs...); !errors.Is(err, want) {
 				t.Errorf("got %v; want %v", err, want)
 			}
 		})

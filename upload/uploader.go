@@ -11,6 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/flow"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 const (
@@ -22,7 +24,7 @@ const (
 	checkpointBackoff = 5 * time.Second
 	// rampUpAfter is how long a segment may wait before the full Options.Concurrency is used.
 	rampUpAfter = 5 * time.Second
-	// urgentTime is how long makeUrgent gives a partition priority.
+	// urgentTime is how long MakeUrgent gives a partition priority.
 	urgentTime = 15 * time.Second
 	// maxInterrupted limits the number of prepared uploads that wait for the store to recover,
 	// because each of them keeps files open.
@@ -33,11 +35,11 @@ const (
 // queue starts an upload, and each upload runs in its own goroutine.
 type uploader struct {
 	b       *Background
-	wakeup  wakeup
-	retuned wakeup // the retention rules may have changed
+	wakeup  loop.Wakeup
+	retuned loop.Wakeup // the retention rules may have changed
 	results chan result
 	limiter *rate.Limiter
-	changed signal // fires after each result
+	changed loop.Signal // fires after each result
 	flow    flowCounters
 	link    *uplink
 	memory  atomic.Int64 // bytes of page cache for the running uploads; 0 if unknown
@@ -65,10 +67,10 @@ type outage struct {
 }
 
 func newUploader(b *Background) *uploader {
-	dispatch := b.Gate.uploads
+	dispatch := b.Gate.Uploads
 	return &uploader{
-		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: newWakeup(), results: make(chan result),
-		limiter: newLimiter(b.opt.Bandwidth), queues: map[*volume.Partition]*partitionQueue{},
+		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: loop.NewWakeup(), results: make(chan result),
+		limiter: flow.NewLimiter(b.opt.Bandwidth), queues: map[*volume.Partition]*partitionQueue{},
 		uncommitted: uncommitted{},
 	}
 }
@@ -77,28 +79,28 @@ func (u *uploader) run(ctx context.Context) {
 	watch := u.b.volume.Table.Watch()
 	defer watch.Close()
 	defer u.stop()
-	pace := pacer{every: watchMinInterval}
+	pace := loop.Pacer{Every: watchMinInterval}
 	var recheck <-chan time.Time
 	for {
 		if recheck == nil && len(u.uncommitted) > 0 {
 			recheck = time.After(watermarkInterval)
 		}
 		next := u.dispatch(ctx)
-		events, later := pace.events(watch.C())
+		events, later := pace.Events(watch.C())
 		select {
 		case <-ctx.Done():
 			return
 		case <-events:
-			pace.handled(u.refreshAll(watch.Take()))
+			pace.Handled(u.refreshAll(watch.Take()))
 		case <-u.retuned:
-			pace.handled(u.refreshAll(u.b.volume.Table.Partitions()))
+			pace.Handled(u.refreshAll(u.b.volume.Table.Partitions()))
 		case <-recheck:
 			recheck = nil
 			u.refreshCommitted()
 		case r := <-u.results:
 			u.finish(ctx, r)
 		case <-u.wakeup:
-		case <-timerAt(earlier(next, later)):
+		case <-loop.TimerAt(loop.Earlier(next, later)):
 		}
 	}
 }
@@ -153,7 +155,7 @@ func (u *uploader) refreshAll(ps []*volume.Partition) (scanned int) {
 // scanned.
 func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (scanned int) {
 	var segs []volume.Segment
-	if u.b.opt.Retention.untieredReason(p) == "" {
+	if u.b.opt.Retention.UntieredReason(p) == "" {
 		segs = p.NotUploaded()
 	}
 	scanned = len(segs)
@@ -193,7 +195,7 @@ func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (s
 // in memory. It returns false if a full refresh is needed.
 func (u *uploader) advance(r result) bool {
 	q := r.q
-	if u.b.opt.Retention.untieredReason(q.p) != "" {
+	if u.b.opt.Retention.UntieredReason(q.p) != "" {
 		return false
 	}
 	u.mu.Lock()
@@ -234,7 +236,7 @@ func (u *uploader) inspectNext(q *partitionQueue, s volume.Segment) {
 
 // dispatch starts the uploads that may start, and returns when to call it again.
 func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
-	if ctx.Err() != nil || !u.b.Gate.mayAct() {
+	if ctx.Err() != nil || !u.b.Gate.MayAct() {
 		return time.Time{} // a wakeup is sent when that changes
 	}
 	u.mu.Lock()
@@ -315,12 +317,12 @@ func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) 
 				firstIdle = q
 			}
 			if due := q.queuedSince.Add(rampUpAfter); q.begun == 0 && due.After(now) {
-				next = earlier(next, due)
+				next = loop.Earlier(next, due)
 			} else {
 				behind = true
 			}
 		case q.waiting > 0 && q.notBefore.After(now):
-			next = earlier(next, q.notBefore)
+			next = loop.Earlier(next, q.notBefore)
 		}
 	}
 	if preparing >= u.b.options().maxPreparing() {

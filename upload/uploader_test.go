@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // putBlocker blocks the PUTs of segments until the test releases them.
@@ -169,7 +170,7 @@ func TestUrgentGoFirst(t *testing.T) {
 				last = p
 			}
 		}
-		w.b.uploader.makeUrgent(w.partition(last))
+		w.b.uploader.MakeUrgent(w.partition(last))
 		g.release <- struct{}{}
 		w.after(time.Second)
 		if got := w.puts.logs()[1]; got != last+"/0" {
@@ -255,7 +256,7 @@ func TestTieredStorageOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("keep-0", 2)
 		w.fill("tier-0", 2)
-		w.opt.Retention.For = func(topic string) Rule { return Rule{Tiered: topic != "keep", Size: 0} }
+		w.opt.Retention.For = func(topic string) evict.Rule { return evict.Rule{Tiered: topic != "keep", Size: 0} }
 		w.checkpoint(map[string]uint64{"keep-0": 1000, "tier-0": 1000})
 		w.open()
 		w.after(15 * time.Second)

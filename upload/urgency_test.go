@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // The ownership check, and uploads that free a full disk, have priority over other uploads.
@@ -21,11 +22,11 @@ func TestUrgency(t *testing.T) {
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
 		full := time.Now().Add(time.Second)
-		w.opt.Disk = func() (Disk, error) {
+		w.opt.Disk = func() (evict.Disk, error) {
 			if time.Now().Before(full) {
-				return Disk{Used: 1, Total: 100}, nil
+				return evict.Disk{Used: 1, Total: 100}, nil
 			}
-			return Disk{Used: 95 << 30, Total: 100 << 30}, nil
+			return evict.Disk{Used: 95 << 30, Total: 100 << 30}, nil
 		}
 		var mu sync.Mutex
 		seen := map[string]string{} // priorities in the order of the calls, by operation
@@ -43,7 +44,7 @@ func TestUrgency(t *testing.T) {
 			}
 			note(op)
 			if op == "put" && strings.HasSuffix(key, ".log") {
-				time.Sleep(checkInterval + time.Second) // meanwhile the partition becomes urgent
+				time.Sleep(evict.CheckInterval + time.Second) // meanwhile the partition becomes urgent
 				note("put's end")
 			}
 			return nil

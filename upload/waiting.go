@@ -8,35 +8,35 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
-// This file has most of the methods with which the uploader implements [evict.Uploads].
-
-// waitOf describes the wait for the next upload of a partition.
-func (u *uploader) waitOf(p *volume.Partition) uploadWait {
+// WaitOf describes the wait for the next upload of a partition.
+func (u *uploader) WaitOf(p *volume.Partition) evict.UploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	w := uploadWait{why: status.ReasonNotYet, timeout: stallTimeout}
+	w := evict.UploadWait{Why: status.ReasonNotYet, Timeout: evict.StallTimeout}
 	q := u.queues[p]
 	if q == nil || q.waiting == 0 {
 		return w
 	}
-	w.baseOffset = q.next.Start
-	claimed := q.rejected[w.baseOffset].reason == status.ReasonElsewhere
+	w.BaseOffset = q.next.Start
+	claimed := q.rejected[w.BaseOffset].reason == status.ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
-		w.why = status.ReasonElsewhere
-		w.timeout = share.DefaultClaimTTL + stallTimeout
+		w.Why = status.ReasonElsewhere
+		w.Timeout = share.DefaultClaimTTL + evict.StallTimeout
 	}
 	switch {
 	case q.busy():
 		oldest := &q.running[0].activity // the eviction waits for this upload
 		if _, sending := oldest.last(); sending || !claimed {
-			w.why, w.progressed = status.ReasonHangs, oldest.progressed()
+			w.Why, w.Progressed = status.ReasonHangs, oldest.progressed()
 		}
 	case !claimed:
-		w.progressed = u.queueProgressed()
+		w.Progressed = u.queueProgressed()
 		if u.outage.failures > 0 {
-			w.why = status.ReasonFailing
+			w.Why = status.ReasonFailing
 		}
 	}
 	return w
@@ -51,15 +51,15 @@ func (u *uploader) queueProgressed() time.Time {
 		for _, a := range q.running {
 			progressed := a.activity.progressed()
 			if u.outage.failures == 0 || progressed.Sub(a.activity.began) > 2*StoreRetryTimeout {
-				last = later(last, progressed)
+				last = loop.Later(last, progressed)
 			}
 		}
 	}
 	return last
 }
 
-// lastError returns the error of a partition's last upload, or nil if that succeeded.
-func (u *uploader) lastError(p *volume.Partition) error {
+// LastError returns the error of a partition's last upload, or nil if that succeeded.
+func (u *uploader) LastError(p *volume.Partition) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if q := u.queues[p]; q != nil && q.failures > 0 {
@@ -68,8 +68,8 @@ func (u *uploader) lastError(p *volume.Partition) error {
 	return nil
 }
 
-// makeUrgent gives a partition priority over the others for urgentTime.
-func (u *uploader) makeUrgent(p *volume.Partition) {
+// MakeUrgent gives a partition priority over the others for urgentTime.
+func (u *uploader) MakeUrgent(p *volume.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -78,7 +78,7 @@ func (u *uploader) makeUrgent(p *volume.Partition) {
 		return
 	}
 	if !q.urgentUntil.After(now) {
-		u.wakeup.wake()
+		u.wakeup.Wake()
 	}
 	q.urgentUntil = now.Add(urgentTime)
 	u.skipStaggerLocked(q, now)
@@ -87,8 +87,8 @@ func (u *uploader) makeUrgent(p *volume.Partition) {
 	}
 }
 
-// reasonLocal returns why a sealed segment is not uploaded yet.
-func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Reason {
+// ReasonLocal returns why a sealed segment is not uploaded yet.
+func (u *uploader) ReasonLocal(p *volume.Partition, s volume.Segment) layout.Reason {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.uncommitted.includes(p, s) {
@@ -112,12 +112,12 @@ func (u *uploader) reasonLocal(p *volume.Partition, s volume.Segment) layout.Rea
 	return status.ReasonNotYet
 }
 
-// shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
+// ShouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
 // stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
 // or if s has been refused or uncommitted for the duration timeout. The failure of an earlier try
 // counts only after timeout, because its cause may be an outage that is over. Failures that may be bad
 // luck do not count.
-func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
+func (u *uploader) ShouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	if u.isUncommitted(p, s) {
 		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
 		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
@@ -135,7 +135,7 @@ func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, sinc
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start:
 		return "", false
-	case q.lastFailure.After(since) && u.b.Evictor.mayBeBadLuck(q.lastErr, q.lastFailure.Sub(later(q.failingSince, since))):
+	case q.lastFailure.After(since) && u.b.Evictor.MayBeBadLuck(q.lastErr, q.lastFailure.Sub(loop.Later(q.failingSince, since))):
 		return status.ReasonFailing, false
 	case q.lastFailure.After(since):
 		return status.ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
@@ -150,4 +150,4 @@ func (u *uploader) shouldStopWaiting(p *volume.Partition, s volume.Segment, sinc
 }
 
 // Finished returns a channel that is closed when the next try of an upload ends.
-func (u *uploader) Finished() <-chan struct{} { return u.changed.wait() }
+func (u *uploader) Finished() <-chan struct{} { return u.changed.Wait() }

@@ -89,5 +89,5 @@ func (u *uploader) noteSending(q *partitionQueue) {
 	defer u.mu.Unlock()
 	q.preparing = nil
 	q.begun++
-	u.wakeup.wake()
+	u.wakeup.Wake()
 }

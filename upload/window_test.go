@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // steps counts tier's operations on the disk.
@@ -106,7 +107,7 @@ func TestWindowBehindSlowUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 40)
 		w.checkpoint(map[string]uint64{"a-0": 1000})
-		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }
+		w.opt.Retention.For = func(string) evict.Rule { return evict.Rule{Tiered: true} }
 		steps := w.countSteps()
 		w.onPut("a-0/0", func() error {
 			time.Sleep(time.Minute)

@@ -26,6 +26,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/alert"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -71,7 +72,7 @@ func bubble(t *testing.T, test func(w *world)) {
 			Features:          func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
 			ConditionalWrites: true,
 			Retention:         keepAll(),
-			Disk:              func() (Disk, error) { return Disk{Used: 1, Total: 100}, nil },
+			Disk:              func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100}, nil },
 		}
 		w.write("meta.properties", []byte("node.id=1\n"))
 		defer w.close()
@@ -80,8 +81,10 @@ func bubble(t *testing.T, test func(w *world)) {
 }
 
 // keepAll uploads everything and evicts nothing.
-func keepAll() Retention {
-	return Retention{For: func(string) Rule { return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited} }}
+func keepAll() evict.Retention {
+	return evict.Retention{For: func(string) evict.Rule {
+		return evict.Rule{Tiered: true, Age: time.Duration(evict.Unlimited), Size: evict.Unlimited}
+	}}
 }
 
 func (w *world) do(err error) {
@@ -194,11 +197,11 @@ func (w *world) run() {
 // notEvictable counts the segments that stay local for a reason, and checks that the status has their bytes.
 func (w *world) notEvictable(why layout.Reason) int64 {
 	w.t.Helper()
-	var sum Amount
+	var sum evict.Amount
 	for _, p := range w.v.Table.Partitions() {
 		for _, s := range w.b.Evictor.Segments(p) {
 			if s.Why == why {
-				sum.add(s.Usage.Allocated)
+				sum.Add(s.Usage.Allocated)
 			}
 		}
 	}
@@ -400,7 +403,7 @@ func (b *syncBuffer) String() string {
 }
 
 // stayed is a Result's reasons with their numbers of segments.
-func stayed(r Result) map[layout.Reason]int64 {
+func stayed(r evict.Result) map[layout.Reason]int64 {
 	out := map[layout.Reason]int64{}
 	for why, a := range r.Stayed {
 		out[why] = a.Segments

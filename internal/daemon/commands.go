@@ -22,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // volumeCommands serves the requests that list, check or move the volume's segments.
@@ -85,7 +86,7 @@ func (c *volumeCommands) PartitionList() admin.PartitionList {
 	return list
 }
 
-func partitionLine(p upload.PartitionStatus) admin.Partition {
+func partitionLine(p evict.PartitionStatus) admin.Partition {
 	line := admin.Partition{
 		Path: p.Path, LocalBytes: p.LocalBytes, UploadedBytes: p.UploadedBytes, RemoteBytes: p.RemoteBytes,
 		LagBytes: p.LagBytes, LocalLogBytes: p.LocalLogBytes, UploadedLogBytes: p.UploadedLogBytes,
@@ -114,15 +115,15 @@ func stateName(s volume.Segment) string {
 
 // keptBy returns the rule that keeps a segment local. The values are released, and [health.ReasonLabel]
 // has the text for display.
-func keptBy(s *upload.LocalRetention) string {
+func keptBy(s *evict.LocalRetention) string {
 	switch {
 	case s.Recalled:
 		return status.ReasonRehydrated
 	case s.TopicUnknown:
 		return status.ReasonTopicUnknown
-	case s.Size == upload.Unlimited && s.Until.IsZero():
+	case s.Size == evict.Unlimited && s.Until.IsZero():
 		return "retention: until the disk is full"
-	case s.Size == upload.Unlimited:
+	case s.Size == evict.Unlimited:
 		return "retention: age"
 	case s.Until.IsZero():
 		return fmt.Sprintf("retention: until its partition has %s", human.Size(s.Size))
@@ -138,7 +139,7 @@ const evictManifestTimeout = time.Minute
 // the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
-	r, err := c.background.Evictor.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, func(s upload.Step) {
+	r, err := c.background.Evictor.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, func(s evict.Step) {
 		progress(admin.EvictStep(s))
 	})
 	result := evictResult(r)
@@ -158,7 +159,7 @@ func (c *volumeCommands) PlanEviction(ctx context.Context, what admin.EvictReque
 	return evictResult(r), err
 }
 
-func evictResult(r upload.Result) admin.EvictResult {
+func evictResult(r evict.Result) admin.EvictResult {
 	result := admin.EvictResult{
 		Uploaded: r.Uploaded.Segments, UploadedBytes: r.Uploaded.Bytes,
 		Shared: r.Shared.Segments, SharedBytes: r.Shared.Bytes,

@@ -1,11 +1,11 @@
 package daemon
 
-import "github.com/tierfs/tierfs/upload"
+import "github.com/tierfs/tierfs/upload/housekeep"
 
 // housekeeping returns the housekeeping options from the settings.
-func (d *daemon) housekeeping() upload.Housekeeping {
+func (d *daemon) housekeeping() housekeep.Options {
 	c := &d.cfg.Housekeeping
-	return upload.Housekeeping{
+	return housekeep.Options{
 		Store:          d.conn.Checks,
 		Prefix:         d.cfg.Store.Prefix,
 		Interval:       c.Interval.Std(),

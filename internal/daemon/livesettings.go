@@ -6,7 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // liveSettings has the settings of a mount, which a reload replaces. It is safe for concurrent use.
@@ -25,6 +25,6 @@ func (s *liveSettings) current() *config.Config {
 }
 
 // retention returns the local retention of a topic.
-func (s *liveSettings) retention(topic string) upload.Rule {
+func (s *liveSettings) retention(topic string) evict.Rule {
 	return settings.Retention(s.current(), topic)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // serve starts the background loops and serves the control socket.
@@ -122,7 +123,7 @@ func (d *daemon) newBackground() *upload.Background {
 		BackoffMax:        c.Upload.LoopBackoffMax.Std(),
 		SegmentTimeout:    c.Upload.SegmentTimeout.Std(),
 		Bandwidth:         int64(c.Upload.Bandwidth),
-		Retention: upload.Retention{
+		Retention: evict.Retention{
 			For:          d.settings.retention,
 			ForPartition: d.partitionRule,
 			Risk:         d.risks.reason,
@@ -138,7 +139,7 @@ func (d *daemon) newBackground() *upload.Background {
 }
 
 // partitionRule adjusts the retention of a partition to the topic settings from Kafka.
-func (d *daemon) partitionRule(p *volume.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
+func (d *daemon) partitionRule(p *volume.Partition, rule evict.Rule) (adjusted evict.Rule, known bool) {
 	if broker := d.volume.Table.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
 		return rule, true
 	}

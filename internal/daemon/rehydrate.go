@@ -12,12 +12,12 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // Rehydrate implements admin.Daemon.
 func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
-	o := upload.RehydrateOptions{
+	o := evict.RehydrateOptions{
 		Off: what.Off, Bandwidth: what.Bandwidth, Resumed: what.Resumed,
 		Progress: func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) },
 	}
@@ -33,9 +33,9 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	for _, why := range slices.SortedFunc(maps.Keys(r.Stayed), cmp.Compare) {
 		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
 	}
-	var noSpace *upload.NoSpaceError
+	var noSpace *evict.NoSpaceError
 	switch {
-	case errors.Is(err, upload.ErrNoTopic):
+	case errors.Is(err, evict.ErrNoTopic):
 		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, filter[0], topicNames(c.volume))
 	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",

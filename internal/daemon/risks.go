@@ -39,7 +39,7 @@ func (t *riskTracker) List() []status.Risk {
 	return t.active.List(t.settings.current().Retention.AcceptRisks)
 }
 
-// reason implements upload.Retention.Risk.
+// reason implements evict.Retention.Risk.
 func (t *riskTracker) reason(topic string) layout.Reason {
 	switch loss, suspect := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
 	case loss && t.keys.Status().Problem != nil: // the more specific reason, which scripts know

@@ -4,7 +4,7 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 // addStored adds the objects that no current segment uses, and the cost of the volume's part of all objects.
@@ -47,13 +47,13 @@ func costOf(p config.Prices, s *status.Status, saved int64) *status.Cost {
 func (r *statusReporter) saved(shared int64) int64 {
 	moved := r.metrics.Upload.Moved()
 	moved.AdoptedBytes += r.volume.Seeder.SeededBytes()
-	return savedBytes(shared, r.background.Housekeeper.HousekeepingResult(), moved)
+	return savedBytes(shared, r.background.Housekeeper.Result(), moved)
 }
 
 // savedBytes estimates how many additional bytes the store would need if the volume shared nothing.
 // It uses the ratio that the last housekeeping run found, unless this daemon has uploaded and
 // adopted more bytes than that run saw.
-func savedBytes(shared int64, kept upload.HousekeepingResult, moved metrics.Moved) int64 {
+func savedBytes(shared int64, kept housekeep.Result, moved metrics.Moved) int64 {
 	all, own := kept.SharedBytes, kept.SharedPart
 	if n := moved.UploadedBytes + moved.AdoptedBytes; n > all {
 		all, own = n, moved.UploadedBytes

@@ -11,24 +11,24 @@ import (
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/metrics/status"
-	"github.com/tierfs/tierfs/upload"
 	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 // The savings of a volume are derived from the last housekeeping run, or from the daemon's own
 // uploads if those are larger.
 func TestSavedBytes(t *testing.T) {
-	kept := upload.HousekeepingResult{SharedBytes: 300, SharedPart: 100}
+	kept := housekeep.Result{SharedBytes: 300, SharedPart: 100}
 	for _, c := range []struct {
-		kept  upload.HousekeepingResult
+		kept  housekeep.Result
 		moved metrics.Moved
 		want  int64
 	}{
-		{upload.HousekeepingResult{}, metrics.Moved{}, 0},
+		{housekeep.Result{}, metrics.Moved{}, 0},
 		{kept, metrics.Moved{}, 600},
 		{kept, metrics.Moved{UploadedBytes: 10}, 600},
 		{kept, metrics.Moved{UploadedBytes: 500, AdoptedBytes: 500}, 450},
-		{upload.HousekeepingResult{}, metrics.Moved{AdoptedBytes: 1}, 900},
+		{housekeep.Result{}, metrics.Moved{AdoptedBytes: 1}, 900},
 	} {
 		if got := savedBytes(900, c.kept, c.moved); got != c.want {
 			t.Errorf("%+v, %+v: %d, want %d", c.kept, c.moved, got, c.want)

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/loop"
 )
 
 // Tiered is the [Volume] of a mount. Only the first three fields are required.
@@ -76,7 +77,7 @@ func (t *Tiered) Identity() (Identity, error) {
 // Prepare implements [Volume].
 func (t *Tiered) Prepare(ctx context.Context) error {
 	if t.Paused != nil && t.Paused() {
-		return upload.ErrPaused
+		return loop.ErrPaused
 	}
 	if err := t.Volume.Owner.Err(); err != nil || t.Manifests == nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/flow"
 )
 
 const (
@@ -45,7 +45,7 @@ type Ingest struct {
 // bandwidth returns upload.bandwidth in bytes per second, and whether it is a limit.
 func (p *Plan) bandwidth() (limit int64, limited bool) {
 	limit = int64(p.settings.Upload.Bandwidth)
-	return limit, limit > 0 && limit != upload.NoRateLimit
+	return limit, limit > 0 && limit != flow.Unlimited
 }
 
 // putSize returns the size of each object. One object for each connection adds up to the size of the

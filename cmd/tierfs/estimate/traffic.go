@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/upload/backup"
-	"github.com/tierfs/tierfs/upload/redundancy"
+	"github.com/tierfs/tierfs/upload/housekeep/redundancy"
 )
 
 // The numbers in this file approximate what the jobs send. TestEstimateAgreesWithACountedRun compares

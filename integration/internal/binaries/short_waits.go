@@ -25,7 +25,7 @@ var shortWaits = map[string]map[string]time.Duration{
 	"internal/bucket/share/members.go":              {"AnnounceInterval": 5 * time.Second, "AloneInterval": 2 * time.Second, "StaggerWindow": time.Second},
 	"internal/volume/deletion/collector.go":         {"inUseBackoff": time.Second},
 	"internal/volume/ownership/heartbeat.go":        {"HeartbeatInterval": 2 * time.Second},
-	"upload/stagger.go":                             {"announceFirst": time.Second, "announceChanges": 2 * time.Second},
+	"upload/housekeep/announce.go":                  {"AnnounceFirst": time.Second, "AnnounceChanges": 2 * time.Second},
 }
 
 // compileShortWaits builds [ShortWaits] from changed copies of the files in shortWaits.

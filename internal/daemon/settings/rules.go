@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // These are the special values of Kafka's local.retention.ms and local.retention.bytes.
@@ -142,7 +142,7 @@ func (r *Rules) Compaction(name, id string) retention.Compaction {
 
 // Retention adjusts the rule of a topic, as [Retention] returns it, to Kafka's settings. id may be
 // empty. known is false while those settings are awaited.
-func (r *Rules) Retention(name, id string, rule upload.Rule) (adjusted upload.Rule, known bool) {
+func (r *Rules) Retention(name, id string, rule evict.Rule) (adjusted evict.Rule, known bool) {
 	c := r.settings()
 	if c.Kafka.BootstrapServers == "" {
 		return rule, true
@@ -157,7 +157,7 @@ func (r *Rules) Retention(name, id string, rule upload.Rule) (adjusted upload.Ru
 		return rule, true
 	}
 	if ms, ok := localRetention(t, "ms", ruleSets(c, name, "local_retention_age")); ok {
-		rule.Age = time.Duration(upload.Unlimited)
+		rule.Age = time.Duration(evict.Unlimited)
 		if ms < math.MaxInt64/int64(time.Millisecond) {
 			rule.Age = time.Duration(ms) * time.Millisecond
 		}
@@ -169,7 +169,7 @@ func (r *Rules) Retention(name, id string, rule upload.Rule) (adjusted upload.Ru
 	return rule, true
 }
 
-// TotalRetention returns how long Kafka keeps the records of a topic at most, or upload.Unlimited.
+// TotalRetention returns how long Kafka keeps the records of a topic at most, or evict.Unlimited.
 // id may be empty. known is false unless Kafka has reported the topic.
 func (r *Rules) TotalRetention(name, id string) (age time.Duration, known bool) {
 	t, _ := r.topic(name, id)
@@ -181,7 +181,7 @@ func (r *Rules) TotalRetention(name, id string) (age time.Duration, known bool) 
 		return 0, false
 	}
 	if ms < 0 || ms >= math.MaxInt64/int64(time.Millisecond) || !hasPolicy(t, "delete") {
-		return time.Duration(upload.Unlimited), true
+		return time.Duration(evict.Unlimited), true
 	}
 	return time.Duration(ms) * time.Millisecond, true
 }
@@ -202,7 +202,7 @@ func ruleSets(c *config.Config, topic, key string) bool {
 	return i >= 0 && c.Origin(fmt.Sprintf("retention.topic.%d.%s", i, key)).Source != config.FromDefault
 }
 
-// localRetention returns a topic's local.retention.ms or local.retention.bytes, or upload.Unlimited.
+// localRetention returns a topic's local.retention.ms or local.retention.bytes, or evict.Unlimited.
 // ok is false if tierfs' own settings apply. A value that the topic inherits from its broker does not
 // override a topic rule, and Kafka's built-in default does not count as a value.
 func localRetention(t *clusterstate.Topic, unit string, ruleSets bool) (limit int64, ok bool) {
@@ -222,7 +222,7 @@ func localRetention(t *clusterstate.Topic, unit string, ruleSets bool) (limit in
 		}
 	}
 	if limit < 0 {
-		return upload.Unlimited, true
+		return evict.Unlimited, true
 	}
 	return limit, true
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 const topicRules = `
@@ -58,7 +58,7 @@ func reported(name string, own, broker configs) *clusterstate.State {
 }
 
 func TestKafkaLocalRetention(t *testing.T) {
-	const ms, size, day, forever = "local.retention.ms", "local.retention.bytes", 24 * time.Hour, time.Duration(upload.Unlimited)
+	const ms, size, day, forever = "local.retention.ms", "local.retention.bytes", 24 * time.Hour, time.Duration(evict.Unlimited)
 	for name, c := range map[string]struct {
 		topic       string
 		own, broker configs
@@ -67,9 +67,9 @@ func TestKafkaLocalRetention(t *testing.T) {
 	}{
 		"nothing set":           {"t", nil, nil, day, 1 << 30},
 		"topic":                 {"t", configs{ms: "1000", size: "5"}, nil, time.Second, 5},
-		"unlimited":             {"t", configs{ms: "-1", size: "-1"}, nil, forever, upload.Unlimited},
+		"unlimited":             {"t", configs{ms: "-1", size: "-1"}, nil, forever, evict.Unlimited},
 		"overflow":              {"t", configs{ms: "9223372036854775806"}, nil, forever, 1 << 30},
-		"as retention":          {"t", configs{ms: "-2", size: "-2"}, nil, 7 * day, upload.Unlimited},
+		"as retention":          {"t", configs{ms: "-2", size: "-2"}, nil, 7 * day, evict.Unlimited},
 		"only compacted":        {"t", configs{ms: "-2", "cleanup.policy": "compact"}, nil, forever, 1 << 30},
 		"broker":                {"t", nil, configs{ms: "60000"}, time.Minute, 1 << 30},
 		"topic beats the rule":  {"ruled", configs{ms: "1000"}, nil, time.Second, 1 << 30},
@@ -77,7 +77,7 @@ func TestKafkaLocalRetention(t *testing.T) {
 	} {
 		r, settings := loadRules(t, "topic_configs = true\n")
 		r.Update(reported(c.topic, c.own, c.broker))
-		want := upload.Rule{Tiered: true, Age: c.age, Size: c.size, PerPartition: true}
+		want := evict.Rule{Tiered: true, Age: c.age, Size: c.size, PerPartition: true}
 		if got, known := r.Retention(c.topic, "ID", Retention(settings, c.topic)); !known || got != want {
 			t.Errorf("%s: %+v (known: %v), want %+v", name, got, known, want)
 		}
@@ -91,7 +91,7 @@ func TestUnreportedTopic(t *testing.T) {
 		obeying, _ := loadRules(t, "topic_configs = true\n")
 		connected, _ := loadRules(t, "")
 		known := func(r *Rules, topic, id string) bool {
-			_, known := r.Retention(topic, id, upload.Rule{Tiered: true})
+			_, known := r.Retention(topic, id, evict.Rule{Tiered: true})
 			return known
 		}
 		if text := obeying.Text("t"); text != "not known yet" {
@@ -106,7 +106,7 @@ func TestUnreportedTopic(t *testing.T) {
 		if text := obeying.Text("t"); text != "1 m or 1 GiB (from Kafka)" {
 			t.Errorf("the rule is shown as %q", text)
 		}
-		if rule, _ := connected.Retention("t", "ID", upload.Rule{Age: time.Hour}); rule.Age != time.Hour || !known(connected, "evicted", "other") {
+		if rule, _ := connected.Retention("t", "ID", evict.Rule{Age: time.Hour}); rule.Age != time.Hour || !known(connected, "evicted", "other") {
 			t.Error("Kafka's settings matter without topic_configs")
 		}
 		time.Sleep(5 * time.Minute)
@@ -163,9 +163,9 @@ func TestEvictIfFull(t *testing.T) {
 func TestUnreportedTopicIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := loadRules(t, "")
-		r.Retention("deleted", "A", upload.Rule{})
+		r.Retention("deleted", "A", evict.Rule{})
 		for minute := range 120 {
-			if _, known := r.Retention("lasting", "B", upload.Rule{}); known != (minute >= 5) {
+			if _, known := r.Retention("lasting", "B", evict.Rule{}); known != (minute >= 5) {
 				t.Fatalf("after %d minutes, known is %v", minute, known)
 			}
 			time.Sleep(time.Minute)

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/volume/membership"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // Load loads and validates the settings. Every error is an [human.UsageError].
@@ -62,9 +62,9 @@ func Cache(c *config.Config) chunkcache.Options {
 }
 
 // Retention returns the local retention of a topic.
-func Retention(c *config.Config, topic string) upload.Rule {
+func Retention(c *config.Config, topic string) evict.Rule {
 	t := c.Retention.For(topic)
-	return upload.Rule{
+	return evict.Rule{
 		Tiered: t.TieredStorage, Age: t.LocalRetentionAge.Std(),
 		Size: int64(t.LocalRetentionSize), PerPartition: c.SizeIsPerPartition(topic),
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/upload/redundancy"
+	"github.com/tierfs/tierfs/upload/housekeep/redundancy"
 )
 
 // divergedReplicas mounts three replicas with different segment boundaries.

@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
-	"github.com/tierfs/tierfs/upload/redundancy"
+	"github.com/tierfs/tierfs/upload/housekeep/redundancy"
 )
 
 func (w *world) newKey() codec.StaticKeys {

@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // busyBroker is a broker that takes random steps, and can be stopped after any of them.
@@ -74,7 +74,7 @@ func (b *busyBroker) run(steps int) {
 // tieringOff is `tierfs rehydrate --off`.
 func (b *broker) tieringOff() {
 	b.t.Helper()
-	if r, err := b.loops.Evictor.Rehydrate(b.t.Context(), upload.RehydrateOptions{Off: true}); err != nil || len(r.Stayed) > 0 {
+	if r, err := b.loops.Evictor.Rehydrate(b.t.Context(), evict.RehydrateOptions{Off: true}); err != nil || len(r.Stayed) > 0 {
 		b.t.Fatalf("%s: rehydrate: %v; still remote: %v", b.name, err, r.Stayed)
 	}
 }
@@ -203,7 +203,7 @@ func TestLeavingWithHole(t *testing.T) {
 		a.history = nil
 		a.keep = -1
 		a.mount()
-		r, err := a.loops.Evictor.Rehydrate(t.Context(), upload.RehydrateOptions{Off: true})
+		r, err := a.loops.Evictor.Rehydrate(t.Context(), evict.RehydrateOptions{Off: true})
 		if err != nil || len(r.Stayed) == 0 {
 			t.Errorf("rehydrate: %v; still remote: %v", err, r.Stayed)
 		}
@@ -222,7 +222,7 @@ func TestUnmountKeepsDeletedDirectory(t *testing.T) {
 		w.must(os.Mkdir(filepath.Join(a.Dir, "other-0"), 0o755))
 		w.must(os.WriteFile(filepath.Join(a.Dir, "other-0", backing.SegmentName(0)), nil, 0o644))
 		a.mount()
-		_, err := a.loops.Evictor.Rehydrate(t.Context(), upload.RehydrateOptions{Off: true, Topics: func(topic string) bool { return topic == "other" }})
+		_, err := a.loops.Evictor.Rehydrate(t.Context(), evict.RehydrateOptions{Off: true, Topics: func(topic string) bool { return topic == "other" }})
 		w.must(err)
 		a.rename(renamed)
 		a.stop()

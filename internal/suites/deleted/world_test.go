@@ -35,6 +35,8 @@ import (
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/upload"
 	"github.com/tierfs/tierfs/upload/backup"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 const (
@@ -253,7 +255,7 @@ func (b *broker) mount() {
 	var err error
 	b.volume, err = volume.Open(b.t.Context(), o)
 	b.must(err)
-	housekeeping := upload.Housekeeping{
+	housekeeping := housekeep.Options{
 		Store: store, Prefix: prefix, Interval: 5 * time.Minute, Requests: 1000,
 		SweepInterval: 5 * time.Minute, MinAge: 5 * time.Minute, VerifyInterval: 5 * time.Minute,
 	}
@@ -265,8 +267,8 @@ func (b *broker) mount() {
 	}
 	b.loops = uploadtest.New(upload.Options{
 		Volume: b.volume, Store: store, Housekeeping: housekeeping,
-		Retention: upload.Retention{For: func(string) upload.Rule { return upload.Rule{Tiered: true} }}, // evicts at once
-		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 1 << 30}, nil },
+		Retention: evict.Retention{For: func(string) evict.Rule { return evict.Rule{Tiered: true} }}, // evicts at once
+		Disk:      func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 1 << 30}, nil },
 	})
 	b.manifests = b.loops.Manifests(time.Minute)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -25,6 +25,8 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/upload"
 	"github.com/tierfs/tierfs/upload/backup"
+	"github.com/tierfs/tierfs/upload/evict"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 const (
@@ -159,16 +161,16 @@ func (b *broker) start() {
 	b.write("", ".lock", nil)
 	b.lock = b.openForBroker("", ".lock")
 	b.unlinkDue(time.Now().Add(unlinkDelay))
-	rule := upload.Rule{Tiered: true, Age: 1000 * time.Hour, Size: upload.Unlimited}
+	rule := evict.Rule{Tiered: true, Age: 1000 * time.Hour, Size: evict.Unlimited}
 	if b.evicts {
 		rule.Age = time.Minute
 	}
 	b.background = uploadtest.New(upload.Options{
 		Volume: b.volume, Store: b.store(), ConditionalWrites: true, Log: b.w.logger(b.name),
 		Features:  func() objstore.Features { return objstore.Features{EnforcesChecksum: true, ConditionalPut: true} },
-		Retention: upload.Retention{For: func(string) upload.Rule { return rule }},
-		Disk:      func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 100}, nil },
-		Housekeeping: upload.Housekeeping{
+		Retention: evict.Retention{For: func(string) evict.Rule { return rule }},
+		Disk:      func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100}, nil },
+		Housekeeping: housekeep.Options{
 			Store: b.store(), Prefix: b.prefix, Interval: 5 * time.Minute, Requests: 5000,
 			SweepInterval: sweepInterval, VerifyInterval: sweepInterval, MinAge: sweepInterval,
 		},

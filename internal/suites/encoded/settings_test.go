@@ -25,6 +25,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 const both = remote.Compressed | remote.Encrypted
@@ -157,10 +158,10 @@ func (b *broker) runUploader() (stop func()) {
 	background := uploadtest.New(upload.Options{
 		Volume: b.Released, Store: b.store,
 		Features: func() objstore.Features { return objstore.Features{EnforcesChecksum: true} },
-		Retention: upload.Retention{For: func(string) upload.Rule {
-			return upload.Rule{Tiered: true, Age: 1e6 * time.Hour, Size: upload.Unlimited}
+		Retention: evict.Retention{For: func(string) evict.Rule {
+			return evict.Rule{Tiered: true, Age: 1e6 * time.Hour, Size: evict.Unlimited}
 		}},
-		Disk: func() (upload.Disk, error) { return upload.Disk{Used: 1, Total: 100}, nil },
+		Disk: func() (evict.Disk, error) { return evict.Disk{Used: 1, Total: 100}, nil },
 	})
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var running sync.WaitGroup

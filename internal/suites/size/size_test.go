@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
-	"github.com/tierfs/tierfs/upload/silent"
+	"github.com/tierfs/tierfs/upload/housekeep"
 )
 
 const prefix = catalogtest.Prefix
@@ -66,9 +66,9 @@ func scanForSilent(t *testing.T, s *bucket.Bucket, all []*catalogtest.Replica) {
 	gone := all[len(all)-1]
 	gone.Unmount()
 	defer gone.Claim(0)
-	var m silent.SilentMonitor
+	var m housekeep.SilentMonitor
 	now := func(context.Context) (time.Time, error) { return time.Now(), nil }
-	must(t, m.Pass(t.Context(), silent.SilentOptions{Store: s, Prefix: prefix, SharePrefix: prefix, Self: all[0].Name, StoreTime: now}))
+	must(t, m.Pass(t.Context(), housekeep.SilentOptions{Store: s, Prefix: prefix, SharePrefix: prefix, Self: all[0].Name, StoreTime: now}))
 	if got := m.Volumes(); len(got) != 1 || got[0].Name != gone.Name || !got[0].Counted.IsZero() {
 		t.Errorf("the silent volumes are %+v, want %s without a count", got, gone.Name)
 	}

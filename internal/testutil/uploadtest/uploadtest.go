@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/upload"
+	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // New calls [upload.New]. It sets the required options that a test has left out. By default nothing is
@@ -27,8 +28,8 @@ func New(o upload.Options) *upload.Background {
 	orElse(&o.Unreachable, func() (time.Time, bool) { return time.Time{}, false })
 	orElse(&o.PageCache, func() int64 { return 0 })
 
-	orElse(&o.Retention.For, func(string) upload.Rule { return upload.Rule{} })
-	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r upload.Rule) (upload.Rule, bool) { return r, true })
+	orElse(&o.Retention.For, func(string) evict.Rule { return evict.Rule{} })
+	orElse(&o.Retention.ForPartition, func(_ *volume.Partition, r evict.Rule) (evict.Rule, bool) { return r, true })
 	orElse(&o.Retention.Risk, func(string) layout.Reason { return "" })
 
 	h := &o.Housekeeping

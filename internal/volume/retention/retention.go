@@ -10,7 +10,7 @@ import (
 // Unlimited as the size or age of a Rule is no limit.
 const Unlimited = math.MaxInt64
 
-// Rule is the local retention of a topic. upload.Rule converts to it and documents the fields.
+// Rule is the local retention of a topic. evict.Rule converts to it and documents the fields.
 type Rule struct {
 	Tiered       bool
 	Age          time.Duration
