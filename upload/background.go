@@ -103,7 +103,7 @@ func (b *Background) Run(ctx context.Context) error {
 	b.checkResources()
 
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){
+	for _, run := range []func(context.Context){
 		b.Gate.KeepOwnership,
 		b.uploader.run,
 		b.Evictor.Run,
@@ -119,7 +119,7 @@ func (b *Background) Run(ctx context.Context) error {
 		b.uploader.link.run,
 	} {
 		g.Go(func() error {
-			loop(ctx)
+			run(ctx)
 			return nil
 		})
 	}

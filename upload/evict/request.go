@@ -21,6 +21,7 @@ type Amount struct {
 	Bytes    int64
 }
 
+// Add counts one segment.
 func (a *Amount) Add(bytes int64) {
 	a.Segments++
 	a.Bytes += bytes
@@ -70,7 +71,7 @@ const (
 // broker's checkpoints or an upload that kept failing during the call. If progress is not nil, the
 // calling goroutine calls it for each step.
 //
-// EvictNow fails with [ErrPaused] or [ErrStopped], with the volume's error if this mount is not the
+// EvictNow fails with [loop.ErrPaused] or [loop.ErrStopped], with the volume's error if this mount is not the
 // owner, or with the error of ctx. The Result then describes the work done so far. If a partition
 // makes no progress (see StallTimeout), EvictNow finishes the other partitions and then fails.
 func (e *Evictor) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {

@@ -1,6 +1,6 @@
 // Package flow measures whether uploads keep up with the broker's writes, and what limits them. The
 // uploads of segments and the backup each supply a [Sample] at regular times, and a [Window] turns
-// those into rates. A [Backlog] finds the trend of the last hour.
+// those into rates. A [Backlog] finds the trend of the last hour. [NewLimiter] enforces a bandwidth limit.
 package flow
 
 import (

@@ -43,6 +43,7 @@ type throttled struct {
 	r   io.ReaderAt
 }
 
+// Throttle returns a reader that reads from r no faster than l allows.
 func Throttle(ctx context.Context, l *rate.Limiter, r io.ReaderAt) io.ReaderAt {
 	return &throttled{ctx, l, r}
 }

@@ -14,7 +14,7 @@ type Signal struct {
 	c  chan struct{}
 }
 
-// Wait returns a channel that the next fire closes. Call it before reading the state that may change.
+// Wait returns a channel that the next Fire closes. Call it before reading the state that may change.
 func (s *Signal) Wait() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -24,6 +24,7 @@ func (s *Signal) Wait() <-chan struct{} {
 	return s.c
 }
 
+// Fire wakes all current waiters.
 func (s *Signal) Fire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,11 +34,13 @@ func (s *Signal) Fire() {
 	}
 }
 
-// Wakeup wakes one loop. Several calls of wake before the loop receives count as one.
+// Wakeup wakes one loop. Several calls of Wake before the loop receives count as one.
 type Wakeup chan struct{}
 
+// NewWakeup returns a Wakeup on which no call of Wake is pending.
 func NewWakeup() Wakeup { return make(Wakeup, 1) }
 
+// Wake wakes the loop, and never blocks.
 func (b Wakeup) Wake() {
 	select {
 	case b <- struct{}{}:
@@ -107,6 +110,7 @@ func Backoff(n int, limit time.Duration) time.Duration {
 	return clock.Backoff(100*time.Millisecond, limit, n)
 }
 
+// Later returns the later of two times.
 func Later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
