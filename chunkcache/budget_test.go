@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -11,6 +12,7 @@ import (
 func (f pacedFixture) peakMemory(d time.Duration) (peak int64) {
 	for range 500 {
 		time.Sleep(d / 500)
+		synctest.Wait() // get counts a buffer before it takes or frees an idle one
 		peak = max(peak, f.buffers.mapped())
 	}
 	return peak
