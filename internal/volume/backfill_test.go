@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // Only remote segments count towards a backfill.
@@ -59,8 +60,8 @@ func testNextSegment(t *testing.T) {
 	}
 	next := func(i int) (string, int64) {
 		r := remoteObject{f: w.segment("t-0", w.starts[i]).File}
-		r.rec.Start = w.starts[i]
-		r.link, _ = r.f.primaryLink()
+		at, named := r.f.primaryLink()
+		r.segment = readerFile{r.f}.segment(marker.Marker{Start: w.starts[i]}, at, named)
 		o, ok := r.nextObject()
 		if ok != (o.Key != "") {
 			t.Errorf("%+v, %v", o, ok)

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -24,7 +25,7 @@ type Partition struct {
 	saving sync.Mutex // held while the state file, .tierfs-partition, is written
 	// The prefetches of the oldest record and of a timestamp have separate backoffs, so that a
 	// consumer that reads one partition from its start does not delay consumers of all partitions.
-	oldestBackoff, timeBackoff prefetchBackoff
+	backoffs reader.Backoffs
 	// hasLookups is set if a segment may have a start file for an open transaction.
 	hasLookups atomic.Bool
 	files      manifest.LogFiles

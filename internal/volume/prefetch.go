@@ -1,96 +1,79 @@
 package volume
 
 import (
-	"sync/atomic"
-	"time"
+	"math"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 )
 
+// This file gives package reader the segments around a remote one, for its prefetching. Nothing here
+// waits for the lock of a file.
+
 // A remoteObject is a remote segment in relation to the segments around it.
 type remoteObject struct {
-	chunkcache.Object // set only by tryRemoteObject
-	f                 *File
-	rec               marker.Marker
-	link              link
-	partition         *Partition // nil if nothing is prefetched in other partitions
+	f         *File
+	segment   reader.Segment
+	partition *Partition // nil if nothing is prefetched in other partitions
 }
 
-const (
-	// unusedPrefetchBackoff is how long nothing more is prefetched by timestamp in a partition that
-	// has not been read since its last such prefetch. A broker serves only the partitions that it leads.
-	unusedPrefetchBackoff = time.Hour
-	// unusedOldestBackoff is the same for prefetches of the oldest record. It is short because these
-	// are small, and because a consumer of a single partition causes them too.
-	unusedOldestBackoff = time.Minute
-	// recentRead is how long after a read of a partition a prefetch in it causes no backoff. A request
-	// may have passed the partition before the prefetch, and Kafka's clients wait this long for it.
-	recentRead = 30 * time.Second
-	// prefetchMargin is the number of bytes that are also prefetched before the predicted position,
-	// because a consumer is not equally far in all partitions.
-	prefetchMargin = 256 << 10
-)
-
-// prefetchBackoff suspends one kind of prefetch in a partition for some time, or until the
-// partition is read.
-type prefetchBackoff struct {
-	last atomic.Int64 // the last prefetch in Unix seconds
-	read atomic.Int64 // the last read in Unix seconds
-}
-
-// active reports whether prefetching is suspended.
-func (b *prefetchBackoff) active(now time.Time, length time.Duration) bool {
-	last := time.Unix(b.last.Load(), 0)
-	isUnused := last.Sub(time.Unix(b.read.Load(), 0)) > recentRead
-	return isUnused && now.Sub(last) < length
-}
-
-// claim reports whether a prefetch may start, and if so records the prefetch.
-func (b *prefetchBackoff) claim(now time.Time, length time.Duration) bool {
-	last := b.last.Load()
-	return !b.active(now, length) && b.last.CompareAndSwap(last, now.Unix())
-}
-
-// noteRemoteRead records a read of a remote segment, which ends the prefetch backoffs.
-func (p *Partition) noteRemoteRead() {
-	now := time.Now().Unix()
-	p.oldestBackoff.read.Store(now)
-	p.timeBackoff.read.Store(now)
-}
-
-// prefetchTargets predicts where a consumer that reads this segment at off will read in the topic's
-// other partitions. The partitions with the closest numbers come first. If the consumer reads the
-// oldest records of this partition, the targets are the oldest records of the others. Otherwise
-// they are the records with the same timestamp.
-func (r *remoteObject) prefetchTargets(off int64) []chunkcache.PrefetchTarget {
-	oldest := r.isOldestRecord(off)
-	at := int64(0)
-	if !oldest {
-		var err error
-		if at, err = r.timeAt(off); err != nil {
-			return nil
-		}
+func (r readerFile) Prefetch(rec marker.Marker, at reader.Sidecars) reader.Prefetch {
+	o := &remoteObject{f: r.f, segment: reader.Segment{File: r, Marker: rec, Sidecars: at}}
+	prefetch := reader.Prefetch{Next: o.nextObject, Following: o.followingBytes, Backfill: o.isBackfill}
+	if rules := r.f.table.Broker(); rules != nil && rules.ReadsOneByOne() {
+		o.partition = r.f.table.partitionByDir(at.Dir)
 	}
-	var targets []chunkcache.PrefetchTarget
-	for _, p := range r.f.table.siblingPartitions(r.partition) {
-		backoff := &p.timeBackoff
-		length := unusedPrefetchBackoff
-		if oldest {
-			backoff = &p.oldestBackoff
-			length = unusedOldestBackoff
-		}
-		// A suspended target of the oldest record is kept, because a lookup may need more than its header.
-		if !oldest && backoff.active(time.Now(), length) { // avoid reading the partition's indexes
-			continue
-		}
-		if target, ok := prefetchTargetAt(p.Segments(), at, oldest); ok {
-			target.Claim = func() bool { return backoff.claim(time.Now(), length) }
-			targets = append(targets, target)
-		}
+	if o.partition != nil {
+		prefetch.Predict = o.prefetchTargets
+		prefetch.IsOldest = o.isOldestRecord
+		prefetch.OnRead = o.partition.backoffs.NoteRead
 	}
-	return targets
+	return prefetch
+}
+
+// isBackfill reports whether the partition's remote segments after this one are larger than the
+// cache. A reader that is so far behind displaces little of the data that is cached for other
+// readers (see [chunkcache.Object].Cold).
+func (r *remoteObject) isBackfill() bool {
+	return r.currentPartition().hasRemoteAfter(r.segment.Marker.Start, r.f.table.cache.Stats().Budget)
+}
+
+// followingBytes returns the size of the partition's remote segments after this one.
+func (r *remoteObject) followingBytes() int64 {
+	return r.currentPartition().remoteBytesAfter(r.segment.Marker.Start, math.MaxInt64)
+}
+
+func (r *remoteObject) currentPartition() *Partition {
+	return r.f.table.partitionByDir(r.segment.Sidecars.Dir)
+}
+
+// nextObject returns the object of the following segment. It returns false if that segment is not
+// remote, or if its lock is held exclusively.
+func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
+	files := r.currentPartition().filesAfter(r.segment.Marker.Start, 1)
+	if len(files) == 0 {
+		return chunkcache.Object{}, false
+	}
+	next, ok := files[0].tryRemoteObject()
+	if !ok {
+		return chunkcache.Object{}, false
+	}
+
+	object, err := r.f.table.reader.Object(next.segment)
+	object.Next = next.nextObject
+	return object, err == nil
+}
+
+// tryRemoteObject returns false if the segment is not remote, or if its lock is held exclusively.
+func (f *File) tryRemoteObject() (remoteObject, bool) {
+	if !f.mu.TryRLock() {
+		return remoteObject{}, false
+	}
+	defer f.mu.RUnlock()
+
+	at, named := f.primaryLink()
+	return remoteObject{f: f, segment: readerFile{f}.segment(*f.rec, at, named)}, f.state.readRemotely() && f.rec.Size != 0
 }
 
 // isOldestRecord reports whether off is the start of the partition's oldest segment.
@@ -98,32 +81,56 @@ func (r *remoteObject) isOldestRecord(off int64) bool {
 	return off <= 0 && r.f.table.isOldestSegment(r.partition, r.f)
 }
 
-// prefetchTargetAt returns the position of the records with the timestamp at, in ms, or of the
-// oldest records. It returns false if these records are local.
-func prefetchTargetAt(segments []Segment, at int64, oldest bool) (chunkcache.PrefetchTarget, bool) {
-	for _, s := range segments {
-		if !oldest && hasObject(s.State) && s.Record.MaxTimestamp/1000 < at {
-			continue
+// prefetchTargets calls [reader.Reader.Predict]. The partitions with the closest numbers come first.
+func (r *remoteObject) prefetchTargets(off int64) []chunkcache.PrefetchTarget {
+	return r.f.table.reader.Predict(r.segment, off, r.isOldestRecord(off), func(yield func(reader.Sibling) bool) {
+		for _, p := range r.f.table.siblingPartitions(r.partition) {
+			if !yield(sibling{p}) {
+				return
+			}
 		}
-		r, ok := s.File.tryRemoteObject()
-		if !ok || oldest {
-			return chunkcache.PrefetchTarget{Object: r.Object, Exact: true}, ok
-		}
-		off := int64(0)
-		err := s.File.table.reader.WithTimeIndex(r.link.dir(), r.rec.Start, func(k segment.KafkaTimes) (err error) {
-			off, err = k.PositionAt(at)
-			return err
-		})
-		return chunkcache.PrefetchTarget{Object: r.Object, Off: max(0, off-prefetchMargin)}, err == nil
-	}
-	return chunkcache.PrefetchTarget{}, false
+	})
 }
 
-// timeAt returns the timestamp, in ms, of the records at a byte position.
-func (r *remoteObject) timeAt(off int64) (at int64, err error) {
-	err = r.f.table.reader.WithTimeIndex(r.link.dir(), r.rec.Start, func(k segment.KafkaTimes) (err error) {
-		at, err = k.TimeAt(off)
-		return err
-	})
-	return at, err
+// sibling implements [reader.Sibling], so that Partition need not export these methods.
+type sibling struct{ p *Partition }
+
+func (s sibling) Backoffs() *reader.Backoffs { return &s.p.backoffs }
+
+func (s sibling) RemoteAt(at int64, oldest bool) (reader.Segment, bool) {
+	for _, seg := range s.p.Segments() {
+		if !oldest && hasObject(seg.State) && seg.Record.MaxTimestamp/1000 < at {
+			continue
+		}
+		r, ok := seg.File.tryRemoteObject()
+		return r.segment, ok
+	}
+	return reader.Segment{}, false
 }
+
+// hasRemoteAfter reports whether the remote segments after a base offset have more than the given
+// number of bytes. p may be nil.
+func (p *Partition) hasRemoteAfter(start uint64, bytes int64) bool {
+	return p.remoteBytesAfter(start, bytes) > bytes
+}
+
+// remoteBytesAfter adds up the remote segments after a base offset, until the sum exceeds enough. It
+// skips segments that are locked by a step. p may be nil.
+func (p *Partition) remoteBytesAfter(start uint64, enough int64) (bytes int64) {
+	for _, f := range p.filesAfter(start, maxBackfillScan) {
+		if !f.mu.TryRLock() {
+			continue
+		}
+		if f.state.readRemotely() {
+			bytes += f.rec.Size
+		}
+		f.mu.RUnlock()
+		if bytes > enough {
+			break
+		}
+	}
+	return bytes
+}
+
+// maxBackfillScan is the number of segments that remoteBytesAfter examines at most.
+const maxBackfillScan = 1000

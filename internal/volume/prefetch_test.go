@@ -42,12 +42,14 @@ func testPrefetchTargets(t *testing.T) {
 	}{{0, 0}, {1, 0}, {1, 4096}} {
 		r, ok := w.segment("t-0", w.starts[tc.segment]).File.tryRemoteObject()
 		r.partition = w.partition("t-0")
-		want, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
+		sibling, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
+		want, err := w.v.reader.Object(sibling.segment)
+		w.do(err)
 		// The third case shares the second's backoff, so a read resets it. The second case needs no
 		// reset, because the backoff for the oldest record is independent of the one for a time.
 		if tc.off > 0 {
-			other.noteRemoteRead()
-			time.Sleep(recentRead + time.Second)
+			other.backoffs.NoteRead()
+			time.Sleep(31 * time.Second)
 		}
 		if got, want := r.isOldestRecord(tc.off), tc.segment == 0; got != want {
 			t.Errorf("segment %d at %d is the oldest record: %v", tc.segment, tc.off, got)
@@ -66,7 +68,7 @@ func testPrefetchTargets(t *testing.T) {
 		if isKept := len(again) > 0; isKept != (tc.segment == 0) || (isKept && again[0].Claim()) {
 			t.Errorf("segment %d: the targets during the backoff are %+v", tc.segment, again)
 		}
-		time.Sleep(unusedOldestBackoff)
+		time.Sleep(time.Minute) // the backoff for the oldest record
 		again = r.prefetchTargets(tc.off)
 		if claimed := len(again) > 0 && again[0].Claim(); claimed != (tc.segment == 0) {
 			t.Errorf("segment %d: the targets after the short backoff are %+v", tc.segment, again)

@@ -95,17 +95,3 @@ func (r readerFile) Inode() uint64 {
 func (r readerFile) Suspect(rec, from marker.Marker, badBytes bool) {
 	r.f.table.repairer.suspect(r.f, rec, from, badBytes)
 }
-
-func (r readerFile) Prefetch(rec marker.Marker, at reader.Sidecars) reader.Prefetch {
-	o := &remoteObject{f: r.f, rec: rec, link: newLink(at.Dir, at.Name)}
-	prefetch := reader.Prefetch{Next: o.nextObject, Following: o.followingBytes, Backfill: o.isBackfill}
-	if rules := r.f.table.Broker(); rules != nil && rules.ReadsOneByOne() {
-		o.partition = r.f.table.partitionByDir(at.Dir)
-	}
-	if o.partition != nil {
-		prefetch.Predict = o.prefetchTargets
-		prefetch.IsOldest = o.isOldestRecord
-		prefetch.OnRead = o.partition.noteRemoteRead
-	}
-	return prefetch
-}

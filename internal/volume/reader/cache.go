@@ -93,7 +93,7 @@ func (r *Reader) PrefetchTarget(s Segment, since time.Time) (chunkcache.Prefetch
 		return target, nil
 	}
 	// Without usable indexes, the position stays 0.
-	_ = r.WithTimeIndex(s.Sidecars.Dir, from.Start, func(k segment.KafkaTimes) error {
+	_ = r.withTimeIndex(s.Sidecars.Dir, from.Start, func(k segment.KafkaTimes) error {
 		if off, err := k.PositionAt(since.UnixMilli()); err == nil && off < o.Size {
 			target.Off = off
 		}

@@ -1,7 +1,7 @@
 // Package reader reads the remote segments of a volume through the chunk cache. It verifies every
 // byte with the segment's batch checksums or block checksums, and falls back to the uploaded index
-// and to other copies of the segment. It also keeps the start files, from which a starting broker
-// reads without the store.
+// and to other copies of the segment. It predicts where a consumer will read in the other partitions
+// of its topic, and keeps the start files, from which a starting broker reads without the store.
 //
 // A read returns exactly the segment's bytes, or fails. The package changes neither a marker nor an
 // object: it reports a bad upload through [File.Suspect]. Package coldread decides how long a read

@@ -97,8 +97,8 @@ func (r *Reader) DropIndexes(state *State, from marker.Marker) {
 // timeIndexSuffix is the suffix of Kafka's time index.
 const timeIndexSuffix = ".timeindex"
 
-// WithTimeIndex opens a segment's local offset index and time index, and calls use with them.
-func (r *Reader) WithTimeIndex(partition linux.Handle, baseOffset uint64, use func(segment.KafkaTimes) error) error {
+// withTimeIndex opens a segment's local offset index and time index, and calls use with them.
+func (r *Reader) withTimeIndex(partition linux.Handle, baseOffset uint64, use func(segment.KafkaTimes) error) error {
 	dir, err := r.opt.Disk.OpenDir(partition)
 	if err != nil {
 		return err
