@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ptrset"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -156,8 +157,11 @@ func (v *Volume) connectStoreParts() {
 	}
 	*v.Sweeper = Sweeper{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, repairer: v.Repairer,
-		references: v.references, disk: v.Disk, member: v.Member, group: v.Member.Group, owner: v.Owner,
-		registry: v.registry, deletions: v.Deletions, prefix: v.opt.Prefix, deletePending: v.opt.DeletePending,
+		references: v.references, member: v.Member, group: v.Member.Group,
+		Orphans: &sweep.Orphans{
+			Table: sweptTable{v.Table, v.references}, Disk: v.Disk, Owner: v.Owner, Registry: v.registry,
+			Deletions: v.Deletions, Prefix: v.opt.Prefix, MaxPending: v.opt.DeletePending,
+		},
 	}
 	*v.owned = ownedVolume{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, renewer: v.Renewer, disk: v.Disk,

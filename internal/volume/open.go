@@ -74,7 +74,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		v.releaseUploads = v.Deleted.RetainAll()
 	}
 	v.deletedTopics.deleted = v.Deleted
-	v.Sweeper.kept = v.Deleted
+	v.Sweeper.History = v.Deleted
 	v.Removals.connect(v)
 	if err := v.Table.decideLayout(); err != nil {
 		return err

@@ -7,9 +7,55 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/marker"
 )
+
+// A Sweeper gives a sweep its view of the volume.
+type Sweeper struct {
+	*sweep.Orphans
+	table      *Table
+	scanner    *Scanner
+	transfers  *Transfers
+	repairer   *Repairer
+	references *referenceFinder
+	member     *membership.Member
+	group      *share.Group
+}
+
+// sweptTable implements [sweep.Table], so that Table need not export these methods.
+type sweptTable struct {
+	*Table
+	references *referenceFinder
+}
+
+func (t sweptTable) InUse(uploads []marker.Marker) *deletion.Usage {
+	return t.references.inUse(uploads)
+}
+
+func (t sweptTable) AnyStateUnreadable() bool { return t.anyStateUnreadable() }
+
+func (t sweptTable) DirOf(inc marker.Incarnation) (linux.Handle, bool) {
+	p := t.partitionByIncarnation(inc)
+	if p == nil {
+		return linux.Handle{}, false
+	}
+	return p.dir, true
+}
+
+func (t sweptTable) EachMarker(visit func(marker.Marker)) {
+	for _, f := range t.allFiles() {
+		f.mu.RLock()
+		if f.hasMarker() {
+			visit(*f.rec)
+		}
+		f.mu.RUnlock()
+	}
+}
 
 // SweepView is the view of the volume for a sweep, which compares the store with the volume's
 // markers. It examines one partition at a time, and holds no lock in between.
@@ -35,10 +81,10 @@ func (s *SweepView) Registry() map[marker.Incarnation]bucket.Registration { retu
 // several, because older versions allowed store.prefix to change. Prefixes that a clone has
 // inherited belong to the original, and are left out.
 func (s *SweepView) Dirs() []string {
-	name := s.sweeper.owner.Identity().Name
-	dirs := []string{bucket.JoinKey(s.sweeper.prefix, name)}
+	name := s.sweeper.Owner.Identity().Name
+	dirs := []string{bucket.JoinKey(s.sweeper.Prefix, name)}
 	for _, r := range s.registry {
-		if prefix, ok := r.PrefixOf(name); ok && !s.sweeper.owner.Inherited(r) && !s.sweeper.owner.OwnsKeys(r) {
+		if prefix, ok := r.PrefixOf(name); ok && !s.sweeper.Owner.Inherited(r) && !s.sweeper.Owner.OwnsKeys(r) {
 			dirs = append(dirs, bucket.JoinKey(prefix, name))
 		}
 	}
@@ -87,7 +133,7 @@ func (s *SweepView) findMoved() {
 	}
 }
 
-// TombstoneOrphans waits for the scan, and then calls [Sweeper.TombstoneOrphans].
+// TombstoneOrphans waits for the scan, and then calls [sweep.Orphans.TombstoneOrphans].
 func (s *SweepView) TombstoneOrphans(ctx context.Context, all []bucket.Upload, before time.Time) (bucket.OrphanResult, error) {
 	if err := s.sweeper.scanner.Wait(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
 		return bucket.OrphanResult{}, err
@@ -126,5 +172,8 @@ func (s *SweepView) Shared() *sweep.Shared {
 		return nil
 	}
 	slices.Sort(dirs)
-	return &sweep.Shared{Group: s.sweeper.group, Dirs: slices.Compact(dirs), Clone: s.sweeper.owner.IsClone()}
+	return &sweep.Shared{Group: s.sweeper.group, Dirs: slices.Compact(dirs), Clone: s.sweeper.Owner.IsClone()}
 }
+
+// Stale returns the parameters of the search for the references that a restore has left.
+func (s *SweepView) Stale() *sweep.Stale { return s.sweeper.Stale() }

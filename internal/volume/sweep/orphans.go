@@ -1,4 +1,4 @@
-package volume
+package sweep
 
 import (
 	"context"
@@ -12,13 +12,11 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/history"
-	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -27,35 +25,43 @@ import (
 // it, for example because its PUT took effect long after the attempt was abandoned. An orphan gets
 // a tombstone, and is then garbage-collected like any other upload.
 
-// defaultDeletePending is the default of Options.DeletePending.
-const defaultDeletePending = 5000
+// defaultMaxPending is the default of Orphans.MaxPending.
+const defaultMaxPending = 5000
 
-// A Sweeper gives the orphan sweep its view of the volume, and writes the tombstones of orphans.
-type Sweeper struct {
-	table         *Table
-	scanner       *Scanner
-	transfers     *Transfers
-	repairer      *Repairer
-	references    *referenceFinder
-	disk          *disk.Disk
-	member        *membership.Member
-	group         *share.Group
-	owner         *ownership.Manager
-	registry      *backing.Registry
-	deletions     *deletion.Queue
-	kept          *history.Keeper
-	prefix        string
-	deletePending int
+// Table is what the search for orphans asks of a volume's segment table.
+type Table interface {
+	Broker() *layout.Broker // nil while the layout is undecided
+	// InUse tells which of the uploads a marker references, or may reference.
+	InUse([]marker.Marker) *deletion.Usage
+	// AnyStateUnreadable reports whether the incarnation of a partition is unknown.
+	AnyStateUnreadable() bool
+	// DirOf returns the directory of an incarnation's partition, or false if it has none.
+	DirOf(marker.Incarnation) (linux.Handle, bool)
+	// EachMarker visits the marker of each file. visit must not block.
+	EachMarker(visit func(marker.Marker))
+}
+
+// Orphans decides which of the objects that a sweep has found are unused, and writes their tombstones.
+type Orphans struct {
+	Table     Table
+	Disk      *disk.Disk
+	Owner     *ownership.Manager
+	Registry  *backing.Registry
+	Deletions *deletion.Queue
+	History   *history.Keeper
+	Prefix    string
+	// MaxPending is the number of a partition's tombstones at which its orphans wait. 0 selects the default.
+	MaxPending int
 }
 
 // TombstoneOrphans writes tombstones for the given uploads that are orphans and whose objects are
 // all older than before, by the store's clock. It fails unless the store confirms that this mount
 // owns the volume, which takes two requests.
-func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []bucket.Upload, before time.Time) (bucket.OrphanResult, error) {
-	if err := sw.owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
+func (o *Orphans) TombstoneOrphans(ctx context.Context, all []bucket.Upload, before time.Time) (bucket.OrphanResult, error) {
+	if err := o.Owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
 		return bucket.OrphanResult{}, err
 	}
-	pass, err := sw.newOrphanPass(all)
+	pass, err := o.newOrphanPass(all)
 	if err != nil {
 		return bucket.OrphanResult{}, err
 	}
@@ -83,60 +89,60 @@ func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []bucket.Upload, be
 	return pass.result, nil
 }
 
-// orphanPass is the state of one call of [Sweeper.TombstoneOrphans]. It is not safe for concurrent
+// orphanPass is the state of one call of [Orphans.TombstoneOrphans]. It is not safe for concurrent
 // use.
 type orphanPass struct {
-	*Sweeper
+	*Orphans
 	takenOver   time.Time        // older objects may belong to the disk that owned the volume until then
 	unconfirmed []backing.Period // objects of these periods may belong to a later state of this disk
 	usage       *deletion.Usage
-	tracked     map[uploadKey]bool         // has an intent or a tombstone
-	pending     map[marker.Incarnation]int // the number of tombstones
+	tracked     map[deletion.UploadKey]bool // has an intent or a tombstone
+	pending     map[marker.Incarnation]int  // the number of tombstones
 	markers     map[marker.Incarnation]dirMarkers
 	result      bucket.OrphanResult
 }
 
 // dirMarkers describes the marker files in a partition's directory.
 type dirMarkers struct {
-	uploads    map[uploadKey]bool
+	uploads    map[deletion.UploadKey]bool
 	unreadable bool // at least one marker file cannot be read
 }
 
 // newOrphanPass reads the intents, the segment table and the tombstones. This order misses no
 // upload that changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a
 // tombstone.
-func (sw *Sweeper) newOrphanPass(all []bucket.Upload) (*orphanPass, error) {
-	h := sw.disk.Housekeeping.Read()
+func (o *Orphans) newOrphanPass(all []bucket.Upload) (*orphanPass, error) {
+	h := o.Disk.Housekeeping.Read()
 	p := &orphanPass{
-		Sweeper: sw, takenOver: h.Taken, unconfirmed: h.Unconfirmed,
-		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
+		Orphans: o, takenOver: h.Taken, unconfirmed: h.Unconfirmed,
+		tracked: map[deletion.UploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
 	}
-	names, err := linux.Names(sw.disk.Intents)
+	names, err := linux.Names(o.Disk.Intents)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
 		if rec, err := backing.ParseUpload(name); err == nil {
-			p.tracked[keyOf(rec)] = true
+			p.tracked[deletion.KeyOf(rec)] = true
 		}
 	}
 	candidates := make([]marker.Marker, len(all))
 	for i, u := range all {
 		candidates[i] = u.Record
 	}
-	p.usage = sw.references.inUse(candidates)
-	for _, t := range sw.deletions.List() {
-		p.tracked[keyOf(t.Record)] = true
+	p.usage = o.Table.InUse(candidates)
+	for _, t := range o.Deletions.List() {
+		p.tracked[deletion.KeyOf(t.Record)] = true
 		p.pending[t.Record.Incarnation]++
 	}
-	if sw.table.anyStateUnreadable() {
+	if o.Table.AnyStateUnreadable() {
 		p.usage.BlockAll()
 	}
 	return p, nil
 }
 
 func (p *orphanPass) referenced(rec marker.Marker) bool {
-	return p.tracked[keyOf(rec)] || p.usage.Referenced(rec)
+	return p.tracked[deletion.KeyOf(rec)] || p.usage.Referenced(rec)
 }
 
 // noteIfUnconfirmed reports whether an unreferenced upload is from a period of
@@ -153,7 +159,7 @@ func (p *orphanPass) noteIfUnconfirmed(u bucket.Upload) (bool, error) {
 		return true, nil
 	}
 	p.unconfirmed[i].HasOrphans = true
-	return true, p.disk.Housekeeping.Update(func(h *backing.Housekeeping) {
+	return true, p.Disk.Housekeeping.Update(func(h *backing.Housekeeping) {
 		if i := slices.IndexFunc(h.Unconfirmed, hasUpload); i >= 0 {
 			h.Unconfirmed[i].HasOrphans = true
 		}
@@ -163,8 +169,8 @@ func (p *orphanPass) noteIfUnconfirmed(u bucket.Upload) (bool, error) {
 // collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.
 func (p *orphanPass) collect(u bucket.Upload) error {
 	// The tombstone needs its incarnation's registry entry, which may have no other user yet.
-	p.registry.Lock()
-	defer p.registry.Unlock()
+	p.Registry.Lock()
+	defer p.Registry.Unlock()
 	switch verdict, err := p.classify(u); {
 	case err != nil:
 		return err
@@ -175,7 +181,7 @@ func (p *orphanPass) collect(u bucket.Upload) error {
 		p.result.Held++
 		return nil
 	}
-	if err := p.deletions.AddOrphan(u.Record); err != nil {
+	if err := p.Deletions.AddOrphan(u.Record); err != nil {
 		return err
 	}
 	p.pending[u.Record.Incarnation]++
@@ -196,13 +202,13 @@ const (
 // classify decides about an upload that neither the segment table nor .tierfs references.
 func (p *orphanPass) classify(u bucket.Upload) (verdict, error) {
 	inc := u.Record.Incarnation
-	reg, registered := p.registry.Get(inc)
-	limit := p.deletePending
+	reg, registered := p.Registry.Get(inc)
+	limit := p.MaxPending
 	if limit <= 0 {
-		limit = defaultDeletePending
+		limit = defaultMaxPending
 	}
 	switch {
-	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || p.owner.Inherited(reg)):
+	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || p.Owner.Inherited(reg)):
 		return isForeign, nil
 	// readMarkers finds only the directory of an incarnation that is not attached.
 	case reg.Shift != 0, p.usage.Blocked(u.Record), p.pending[inc] >= limit:
@@ -217,7 +223,7 @@ func (p *orphanPass) classify(u bucket.Upload) (verdict, error) {
 		markers = p.readMarkers(inc)
 		p.markers[inc] = markers
 	}
-	if markers.unreadable || markers.uploads[keyOf(u.Record)] {
+	if markers.unreadable || markers.uploads[deletion.KeyOf(u.Record)] {
 		return mustWait, nil
 	}
 	return isOrphan, nil
@@ -237,9 +243,9 @@ func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 // id, which no other volume can have used.
 func (p *orphanPass) register(u bucket.Upload) (verdict, error) {
 	inc := u.Record.Incarnation
-	id := p.owner.Identity()
-	root := bucket.JoinKey(p.prefix, id.Name) + "/"
-	rules := p.table.Broker()
+	id := p.Owner.Identity()
+	root := bucket.JoinKey(p.Prefix, id.Name) + "/"
+	rules := p.Table.Broker()
 	inOwnPrefix := strings.HasPrefix(u.Prefix, root)
 	if id.Name != id.ID || rules == nil || !inOwnPrefix || !knownSuffixes(rules.Kind(), u.Suffixes) {
 		return isForeign, nil
@@ -249,7 +255,7 @@ func (p *orphanPass) register(u bucket.Upload) (verdict, error) {
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
 	reg := bucket.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
-	err := p.registry.Create("sweep:registry", inc, reg)
+	err := p.Registry.Create("sweep:registry", inc, reg)
 	if errors.Is(err, unix.EEXIST) { // the entry exists but is unreadable
 		return mustWait, nil
 	}
@@ -261,12 +267,12 @@ func (p *orphanPass) register(u bucket.Upload) (verdict, error) {
 
 // readMarkers reads every marker file in the directory of an incarnation's partition. That includes
 // markers that were set aside, which the segment table does not know.
-func (sw *Sweeper) readMarkers(inc marker.Incarnation) dirMarkers {
-	partition := sw.table.partitionByIncarnation(inc)
-	if partition == nil {
+func (o *Orphans) readMarkers(inc marker.Incarnation) dirMarkers {
+	handle, ok := o.Table.DirOf(inc)
+	if !ok {
 		return dirMarkers{}
 	}
-	dir, err := sw.disk.OpenDir(partition.dir)
+	dir, err := o.Disk.OpenDir(handle)
 	if errors.Is(err, unix.ESTALE) {
 		return dirMarkers{} // the directory was removed
 	}
@@ -278,7 +284,7 @@ func (sw *Sweeper) readMarkers(inc marker.Incarnation) dirMarkers {
 	if err != nil {
 		return dirMarkers{unreadable: true}
 	}
-	found := dirMarkers{uploads: map[uploadKey]bool{}}
+	found := dirMarkers{uploads: map[deletion.UploadKey]bool{}}
 	for _, name := range names {
 		segment, uploaded := backing.VisibleOfUploaded(name)
 		isMarker := uploaded || strings.HasSuffix(name, backing.RemoteSuffix)
@@ -288,7 +294,7 @@ func (sw *Sweeper) readMarkers(inc marker.Incarnation) dirMarkers {
 		rec, err := marker.Read(dir, name)
 		switch {
 		case err == nil:
-			found.uploads[keyOf(rec)] = true
+			found.uploads[deletion.KeyOf(rec)] = true
 		case errors.Is(err, unix.ENOENT): // the marker is being renamed, so the segment table knows it
 		case uploaded && slices.Contains(names, segment): // the segment is local and needs no object
 		default:
