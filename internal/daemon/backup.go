@@ -54,7 +54,7 @@ func (d *daemon) newBackup() *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: volume, Store: d.conn.Uploads.WithStore(store), Points: points, Clock: d.clock, Backlog: &backing.BacklogFile{State: d.volume.Disk.State},
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
-		Grace: grace, History: history, Unsaved: d.volume.Removals.Unsaved(),
+		Grace: grace, History: history, Unsaved: d.volume.Removals.Recent.Unsaved(),
 		Concurrency: d.background.Concurrency,
 	})
 }

@@ -33,11 +33,12 @@ import (
 // A compactionTracker decides which partitions count as compacted, and follows the log cleaner's
 // passes over them.
 type compactionTracker struct {
-	table    *Table
-	disk     *disk.Disk
-	registry *backing.Registry
-	rule     func(topic, topicID string) retention.Compaction
-	log      *slog.Logger
+	table     *Table
+	manifests *manifest.Builder
+	disk      *disk.Disk
+	registry  *backing.Registry
+	rule      func(topic, topicID string) retention.Compaction
+	log       *slog.Logger
 
 	// loading is held from a read of the checkpoint file until its offsets are in checkpoint, so that
 	// a slow reader cannot overwrite newer offsets. It is taken before Table.mu.

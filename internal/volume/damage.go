@@ -311,11 +311,11 @@ func (ns *Namespace) beforeSegmentRemoval(d Dir, name string) {
 	}
 	ns.table.mu.RUnlock()
 
-	if ns.table.damage.isSuspect(last.file) {
+	if ns.damage.isSuspect(last.file) {
 		ns.beforeManualRemoval(d, backing.SegmentName(last.start))
 		ns.beforeManualRemoval(d, name)
 	}
-	if ns.table.damage.Has(last.file) { // the end of the damage must not look like a repair
+	if ns.damage.Has(last.file) { // the end of the damage must not look like a repair
 		ns.log.Error("the broker cuts its log at a damaged segment; unless another replica has the later records, "+
 			"only the backup keeps them (docs/recover.md#removed-files)", "partition", p.Path(), "removed", name, alert.Event())
 	}

@@ -121,7 +121,7 @@ func (ms *markerSteps) endUpload(step string, f *File, cause endCause) error {
 	fate := fateOf(cause, ms.table.factsOf(f))
 	if fate == objectStays {
 		if cause == byChange {
-			ms.table.damage.noteWritten(f)
+			ms.damage.noteWritten(f)
 		}
 		return nil
 	}
@@ -134,7 +134,7 @@ func (ms *markerSteps) endUpload(step string, f *File, cause endCause) error {
 	defer unix.Close(dir)
 
 	if p := ms.table.loadedPartition(parent); p != nil && fate == objectToHistory {
-		ms.table.damage.removals.keepUpload(p, Dir{FD: dir, Handle: parent}, *f.rec)
+		ms.damage.removals.keepUpload(p, Dir{FD: dir, Handle: parent}, *f.rec)
 	}
 	name := backing.UploadedName(f.transferInfo().markerLink.name)
 	if err := ms.deletions.MoveMarker(step, dir, name, *f.rec); err != nil {

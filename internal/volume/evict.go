@@ -263,7 +263,7 @@ func (e *eviction) acceptStamp() {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if e.table.stamps.isValid(f) {
+	if e.stamps.isValid(f) {
 		f.ensureTransfer().needsCompare = false
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/volume/history"
 )
 
 // These tests cover what incremental scans could miss, and what scans of names could misjudge.
@@ -72,8 +73,8 @@ func testUploadEndsDuringGarbageCollection(t *testing.T) {
 		if s == "retire:delete" {
 			w.step = nil
 			w.do(moved.Commit())
-			w.do(rename(second, func(w *world) string { return second(w) + deletedSuffix })(w))
-			w.do(w.v.Namespace.Rename(d, second(w)+deletedSuffix, w.dir("u-0"), second(w), 0))
+			w.do(rename(second, func(w *world) string { return second(w) + history.DeletedSuffix })(w))
+			w.do(w.v.Namespace.Rename(d, second(w)+history.DeletedSuffix, w.dir("u-0"), second(w), 0))
 			w.empty("t-0")
 			w.do(w.v.Namespace.Rmdir(root, "t-0"))
 		}

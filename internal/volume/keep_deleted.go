@@ -1,24 +1,19 @@
 package volume
 
 import (
-	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
@@ -27,15 +22,14 @@ import (
 
 // deletedTopics hands the partitions that the broker removes over to the [history.Keeper].
 type deletedTopics struct {
-	table      *Table
-	references *referenceFinder
-	disk       *disk.Disk
-	owner      *ownership.Manager
-	registry   *backing.Registry
-	deletions  *deletion.Queue
-	deleted    *history.Keeper
-	store      *bucket.Bucket
-	log        *slog.Logger
+	table     *Table
+	damage    *Damage
+	manifests *manifest.Builder
+	disk      *disk.Disk
+	owner     *ownership.Manager
+	deleted   *history.Keeper
+	store     *bucket.Bucket
+	log       *slog.Logger
 
 	manual sync.Mutex // held by keepManual; taken before the locks of files
 	// compared has the logs that a failed [Volume.Resume] need not compare again. Only Resume uses it.
@@ -84,7 +78,7 @@ func (dt *deletedTopics) keeps(p *Partition) bool {
 
 // describe returns the loss of a partition as it is now. ok is false if there is nothing to keep.
 func (dt *deletedTopics) describe(p *Partition, cause history.Cause) (l history.Loss, ok bool) {
-	l = history.Loss{Cause: cause, Name: p.Name(), Cluster: dt.table.manifests.Identity().Cluster, Start: p.FirstOffset()}
+	l = history.Loss{Cause: cause, Name: p.Name(), Cluster: dt.manifests.Identity().Cluster, Start: p.FirstOffset()}
 	if err := dt.addDirectory(&l, p); err != nil {
 		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
 		return l, false
@@ -131,51 +125,4 @@ func (dt *deletedTopics) addDirectory(l *history.Loss, p *Partition) error {
 		l.Start = max(l.Start, epochs[0].Start)
 	}
 	return nil
-}
-
-// tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
-// a tombstone, because the disk that had them was lost or rolled back.
-func (dt *deletedTopics) tombstoneUntracked(m *bucket.Manifest) error {
-	tombstoned := func(rec marker.Marker) bool {
-		_, err := dt.deletions.Inode(rec)
-		return err == nil
-	}
-	rest := slices.DeleteFunc(slices.Clone(m.Records), tombstoned)
-	if len(rest) == 0 {
-		return nil
-	}
-	usage := dt.references.inUse(rest)
-	for _, rec := range rest {
-		// The tombstone is checked again after the markers, because a marker becomes a tombstone.
-		reg, located := m.Registry[rec.Incarnation.String()]
-		if !located || reg.Apart || usage.Referenced(rec) || tombstoned(rec) {
-			continue
-		}
-		if usage.Blocked(rec) {
-			return errors.New("a partition has a missing or quarantined segment, whose upload may be one of a deleted topic")
-		}
-		if err := dt.tombstoneRegistered(rec, reg); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
-func (dt *deletedTopics) tombstoneRegistered(rec marker.Marker, reg bucket.Registration) error {
-	dt.registry.Lock() // the entry has no other user until the tombstone exists
-	defer dt.registry.Unlock()
-	have, exists := dt.registry.Get(rec.Incarnation)
-	if !exists {
-		have = reg
-		have.Shift = 0 // nothing is read through this entry, so it needs no later format version
-	}
-	lacksSharedKey := rec.Shared() && have.Shared == ""
-	if !exists || lacksSharedKey {
-		have.Shared = reg.Shared
-		if err := dt.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
-			return err
-		}
-	}
-	return dt.deletions.CopyMarker("keep:tombstone", rec)
 }

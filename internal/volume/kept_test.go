@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -21,7 +22,7 @@ func truncateLog(w *world) (err error) {
 	d := w.dir("t-0")
 	for _, start := range w.starts[1:] {
 		for _, n := range []string{name(start), segment.FormatBaseOffset(start) + ".index"} {
-			err = errors.Join(err, w.v.Namespace.Rename(d, n, d, n+deletedSuffix, 0), w.v.Namespace.Unlink(d, n+deletedSuffix))
+			err = errors.Join(err, w.v.Namespace.Rename(d, n, d, n+history.DeletedSuffix, 0), w.v.Namespace.Unlink(d, n+history.DeletedSuffix))
 		}
 	}
 	return err

@@ -173,14 +173,14 @@ func (ns *Namespace) Create(d Dir, name string, flags int, mode uint32) (int, En
 		_ = unix.Close(fd)
 		return -1, Entry{}, err
 	}
-	ns.table.damage.noteRoll(d, name)
+	ns.damage.noteRoll(d, name)
 	out.File = ns.table.FileOf(out.Handle)
 	out.File.mu.Lock()
 	ns.table.addName(out.File, d, name)
 	out.File.mu.Unlock()
 	ns.table.detectLayout(name)
 	if out.File.State() == Local { // otherwise it has taken the marker of a missing segment over
-		ns.table.transfers.startDigest(out.File, newLink(d.Handle, name))
+		ns.transfers.startDigest(out.File, newLink(d.Handle, name))
 	}
 	ns.restoreWipeGuard(d, name)
 	return fd, out, nil

@@ -186,7 +186,7 @@ func (ct *compactionTracker) version(p *Partition, unswapped bool) (*bucket.Mani
 		s.Cleaner.InPass = false
 		s.SettledAt = s.Cleaner.Offset // the previous pass has used no later record
 	}
-	m, err := ct.table.manifests.Partition(s, true)
+	m, err := ct.manifests.Partition(s, true)
 	if !errors.Is(err, manifest.ErrUnsettled) {
 		return m, err
 	}

@@ -34,7 +34,7 @@ const maxResumed = 100
 // in which Kafka does not.
 func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 	if name == bucket.MetaFile && ns.disk.IsRoot(d) {
-		ns.table.manifests.UnpinIdentity()
+		ns.manifests.UnpinIdentity()
 	}
 
 	start, isSegment := backing.SegmentBaseOffset(name)

@@ -24,6 +24,7 @@ import (
 // the tombstones. Transfers, the namespace and crash recovery are all made of these steps.
 type markerSteps struct {
 	table      *Table
+	damage     *Damage
 	disk       *disk.Disk
 	startFiles *reader.StartFiles
 	deletions  *deletion.Queue

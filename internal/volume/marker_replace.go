@@ -48,7 +48,7 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced
 	defer unix.Close(fd)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == Uploaded && *f.rec == rec && ms.table.damage.isSuspect(f) {
+	if f.state == Uploaded && *f.rec == rec && ms.damage.isSuspect(f) {
 		return ms.replaceSuspectMarker(f, next)
 	}
 

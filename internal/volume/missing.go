@@ -125,9 +125,9 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 	}
 
 	// A new marker is younger than the neighbors that have changed before the removal; see [evidence].
-	isIntact := f.state == Uploaded && !ns.table.damage.isSuspect(f)
+	isIntact := f.state == Uploaded && !ns.damage.isSuspect(f)
 	if hasMarkerFile && !isIntact {
-		ns.table.damage.record(f, backing.Removed)
+		ns.damage.record(f, backing.Removed)
 	} else if !ns.writeMissingMarker(l.dir, rec) {
 		return ns.unlinkLocked(l) // an operator must be able to free a full disk
 	}
@@ -141,7 +141,7 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 	}
 
 	// The entry comes first, so that the object has a reference at all times.
-	ns.table.damage.missing.add(l.dir.Handle, missingEntry{rec: rec})
+	ns.damage.missing.add(l.dir.Handle, missingEntry{rec: rec})
 	if f.state == Uploaded && hasMarkerFile {
 		ns.markers.forgetMarker(f)
 	}
@@ -152,7 +152,7 @@ func (ns *Namespace) unlinkKeepingMarker(l *lockedName) error {
 // keepMarkerOfRenamed records a missing segment after a rename, with which the marker has moved.
 func (ns *Namespace) keepMarkerOfRenamed(d Dir, rec marker.Marker) {
 	if ns.writeMissingMarker(d, rec) {
-		ns.table.damage.missing.add(d.Handle, missingEntry{rec: rec})
+		ns.damage.missing.add(d.Handle, missingEntry{rec: rec})
 	}
 }
 

@@ -66,7 +66,7 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 		if m.Kind == Attr {
 			return f.beginAttrMutation()
 		}
-		if err := f.table.transfers.makeMutable(ctx, f, m); err != nil {
+		if err := f.table.makeMutable(ctx, f, m); err != nil {
 			return nil, internalError(err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/metrics"
@@ -18,6 +19,10 @@ import (
 // and all may be called in parallel.
 type Namespace struct {
 	table         *Table
+	transfers     *Transfers
+	damage        *Damage
+	stamps        *Stamps
+	manifests     *manifest.Builder
 	scanner       *Scanner
 	markers       *markerSteps
 	compaction    *compactionTracker

@@ -32,7 +32,6 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	}
 	v.tables = &remote.Tables{StateDir: v.Disk.State, MayWrite: func() bool { return !v.Disk.Reserve.Full() }}
 	v.Deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.Disk.Tombstones, Grace: opt.DeleteGrace, Clock: v.Clock, Step: v.Disk.Step, Log: v.log})
-	v.Deletions.Retain(v.compaction.retainsForManifest) // before the keeper, which takes its uploads over
 	v.unlinked = newUnlinkedFiles(v.Disk, v.Deletions, v.log)
 	v.Tracker = seed.NewTracker(v.Disk, v.seeded, v.log)
 	v.writeback.clock.begin(opt.Takeover)
@@ -58,7 +57,8 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		return err
 	}
 	v.createStoreParts()
-	v.connect()
+	v.createSteps()
+	v.Deletions.Retain(v.compaction.retainsForManifest) // before the keeper, which takes its uploads over
 	v.Renewer.pending.Store(v.Disk.Housekeeping.Read().Renew)
 	if err := v.Disk.RaiseFormat(v.log); err != nil {
 		return err
@@ -73,9 +73,8 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if v.HasBackup() {
 		v.releaseUploads = v.Deleted.RetainAll()
 	}
-	v.deletedTopics.deleted = v.Deleted
-	v.Sweeper.History = v.Deleted
-	v.Removals.connect(v)
+	v.createHistoryParts()
+	v.connectCore()
 	if err := v.Table.decideLayout(); err != nil {
 		return err
 	}
@@ -110,14 +109,14 @@ func (v *Volume) openKeeper() (*history.Keeper, error) {
 	return history.Open(history.Options{
 		HadBackup: restored || backing.HasTails(v.Disk.State),
 		Period:    v.opt.KeepDeleted, History: v.opt.History, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
-		Queue: v.Deletions, Clock: v.Clock, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
+		Queue: v.Deletions, Registry: v.registry, Clock: v.Clock, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 		Volume: history.Volume{
 			Identity: func() backing.Identity {
 				id := v.Owner.Identity()
 				return backing.Identity{ID: id.ID, Name: id.Name}
 			},
 			CheckOwner: v.Owner.CheckDeletion,
-			Tombstone:  v.deletedTopics.tombstoneUntracked,
+			InUse:      v.references.inUse,
 		},
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume/history"
 )
 
 // A file keeps its object when it leaves its log. Kafka renames a segment or a whole replica a minute
@@ -22,7 +23,7 @@ func (t *Table) isDeletedByBroker(l link) bool {
 	}
 	_, suffix, _ := segment.ParseBaseOffset(l.name)
 	p := t.partitions[l.dir()]
-	return suffix == bucket.LogSuffix+deletedSuffix || (p != nil && p.reason == layout.Deleted)
+	return suffix == bucket.LogSuffix+history.DeletedSuffix || (p != nil && p.reason == layout.Deleted)
 }
 
 // filesOutsideLogs returns the files that are not [Local], and are no segments of a log. It returns the

@@ -15,6 +15,7 @@ import (
 // methods.
 type ownedVolume struct {
 	table     *Table
+	stamps    *Stamps
 	scanner   *Scanner
 	transfers *Transfers
 	renewer   *Renewer
@@ -79,7 +80,7 @@ func (o *ownedVolume) requestRenewal(change func(*backing.Housekeeping)) error {
 	if err := o.disk.Housekeeping.Update(change); err != nil {
 		return err
 	}
-	o.table.stamps.updateScope()
+	o.stamps.updateScope()
 	o.renewer.pending.Store(true)
 	return nil
 }

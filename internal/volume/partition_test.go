@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -139,7 +140,7 @@ func testFloor(t *testing.T) {
 	want(4, "")
 	w.do(w.delete(d, name(w.starts[0])))
 	want(4, "")
-	w.do(w.v.Namespace.Rename(d, name(w.starts[2]), d, name(w.starts[2])+deletedSuffix, 0))
+	w.do(w.v.Namespace.Rename(d, name(w.starts[2]), d, name(w.starts[2])+history.DeletedSuffix, 0))
 	w.write("t-0/y", w.logs[w.starts[2]])
 	w.do(w.v.Namespace.Rename(d, "y", d, name(w.starts[2]), 0))
 	want(4, status.ReasonFloor)

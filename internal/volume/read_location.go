@@ -93,5 +93,5 @@ func (r readerFile) Inode() uint64 {
 }
 
 func (r readerFile) Suspect(rec, from marker.Marker, badBytes bool) {
-	r.f.table.repairer.suspect(r.f, rec, from, badBytes)
+	r.f.table.suspectUpload(r.f, rec, from, badBytes)
 }

@@ -23,6 +23,7 @@ import (
 // segment's only copy or the way to find it, so the answer in any doubt is "yes".
 type referenceFinder struct {
 	table     *Table
+	damage    *Damage
 	scanner   *Scanner
 	disk      *disk.Disk
 	registry  *backing.Registry
@@ -69,7 +70,7 @@ func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
 }
 
 func (rf *referenceFinder) addMissing(usage *deletion.Usage) {
-	missing := &rf.table.damage.missing
+	missing := &rf.damage.missing
 	for _, dir := range missing.dirs() {
 		for _, e := range missing.in(dir) {
 			usage.Reference(e.rec)

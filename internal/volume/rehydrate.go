@@ -317,7 +317,7 @@ func (tr *Transfers) endRehydration(w *rehydration, failed error) error {
 	// A resumed rehydration may have kept the inode's data, which for an attached segment is checked
 	// less strictly than a download.
 	if err == nil && !w.resumed {
-		tr.table.stamps.write(f)
+		tr.stamps.write(f)
 	}
 	return err
 }

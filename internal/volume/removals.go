@@ -27,39 +27,26 @@ import (
 // Removals passes the uploads of removed segments to the [history.Keeper], and tells the backup
 // about the segments that had no upload. Its methods may be called in parallel.
 type Removals struct {
-	table    *Table
-	names    *Namespace
-	disk     *disk.Disk
-	registry *backing.Registry
-	owner    *ownership.Manager
-	keeper   *history.Keeper
-	log      *slog.Logger
-	unsaved  chan struct{} // capacity 1
+	// Recent has the removed segments of the partitions with a history.
+	Recent *history.Recent[*Partition]
 
-	mu     sync.Mutex                      // guards the fields below; a leaf
-	seen   map[linux.Handle]bool           // the N.log.deleted files that this process has renamed
-	recent map[*Partition][]RemovedSegment // in the order of their removal
-	pruned time.Time
-}
+	table     *Table
+	names     *Namespace
+	disk      *disk.Disk
+	registry  *backing.Registry
+	owner     *ownership.Manager
+	keeper    *history.Keeper
+	manifests *manifest.Builder
+	log       *slog.Logger
 
-func newRemovals() *Removals {
-	return &Removals{unsaved: make(chan struct{}, 1), seen: map[linux.Handle]bool{}, recent: map[*Partition][]RemovedSegment{}}
-}
-
-func (rs *Removals) connect(v *Volume) {
-	rs.table = v.Table
-	rs.names = v.Namespace
-	rs.disk = v.Disk
-	rs.registry = v.registry
-	rs.owner = v.Owner
-	rs.keeper = v.Deleted
-	rs.log = v.log
+	mu   sync.Mutex            // guards seen; a leaf
+	seen map[linux.Handle]bool // the N.log.deleted files that this process has renamed
 }
 
 // partitionOf returns the partition of a file named N.log.deleted, and N. It returns nil for any
 // other file, and if the partition has no history.
 func (rs *Removals) partitionOf(n nameIn) (*Partition, uint64) {
-	name, deleted := strings.CutSuffix(n.name, deletedSuffix)
+	name, deleted := strings.CutSuffix(n.name, history.DeletedSuffix)
 	start, isSegment := backing.SegmentBaseOffset(name)
 	if !deleted || !isSegment {
 		return nil, 0
@@ -117,7 +104,7 @@ type removal struct {
 	*Removals
 	p       *Partition
 	dir     Dir
-	segment RemovedSegment
+	segment history.RemovedSegment
 	file    *File
 	cause   endCause         // byRetention, byTruncation or byOperator
 	version *bucket.Manifest // the compacted log before the removal; it may be nil
@@ -128,7 +115,7 @@ type removal struct {
 // segment of a partition with a history.
 func (rs *Removals) before(from, to nameIn) *removal {
 	p, start := rs.partitionOf(to)
-	if p == nil || from.dir.Handle != to.dir.Handle || from.name+deletedSuffix != to.name {
+	if p == nil || from.dir.Handle != to.dir.Handle || from.name+history.DeletedSuffix != to.name {
 		return nil
 	}
 	rs.beforeUnlink(to.dir, to.name) // the file of the cleaner's previous pass may still have the name
@@ -144,7 +131,7 @@ func (rs *Removals) begin(r *removal, start uint64) *removal {
 	// Only a manifest makes the cleaner's output usable, so retention keeps a version too.
 	unswapped := r.segment.Cleaned && rs.table.compaction.takeUnswapped(p)
 	fromStart := !r.segment.Cleaned && r.cause != byTruncation
-	if unswapped || (fromStart && p.Compacted() && !rs.isDeleting(p)) {
+	if unswapped || (fromStart && p.Compacted() && !rs.Recent.IsDeleting(p)) {
 		r.release = rs.keeper.RetainAll()
 		var err error
 		r.version, err = rs.table.compaction.version(p, unswapped)
@@ -165,8 +152,8 @@ func (r *removal) locate(start uint64) bool {
 	}
 	e := withNext(r.p.segments.entries, i)
 	r.file = e.file
-	r.segment = RemovedSegment{
-		Inode: e.file.handle, Start: start, Next: e.next, at: time.Now(),
+	r.segment = history.RemovedSegment{
+		Inode: e.file.handle, Start: start, Next: e.next, At: time.Now(),
 		Cleaned: len(r.p.cleaner.swaps) > 0, Original: start >= r.table.compaction.checkpoint[r.p.name],
 	}
 	fromEnd := e.active || (i > 0 && !r.segment.Cleaned)
@@ -202,22 +189,14 @@ func (r *removal) renamed() {
 	if r.version != nil && r.segment.Cleaned { // after a crash, no file would show this version
 		r.keeper.Persist(bucket.HashPartition(r.p.TopicID(), r.p.Path()))
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if r.cause != byOperator {
+		r.mu.Lock()
 		r.seen[r.segment.Inode] = true
+		r.mu.Unlock()
 	}
 	wasActive := r.segment.Next == 0
-	if truncated || wasActive {
-		return
-	}
-	r.prune()
-	r.recent[r.p] = append(r.recent[r.p], r.segment)
-	if !uploaded && r.segment.Original {
-		select {
-		case r.unsaved <- struct{}{}:
-		default:
-		}
+	if !truncated && !wasActive {
+		r.Recent.Add(r.p, r.segment)
 	}
 }
 
@@ -276,13 +255,13 @@ func (rs *Removals) keepUpload(p *Partition, d Dir, rec marker.Marker) {
 	if p.Reason() != "" || !rs.hasHistory(p) {
 		return
 	}
-	r := &removal{Removals: rs, p: p, dir: d, cause: byOperator, segment: RemovedSegment{Start: rec.Start, Uploaded: true}}
+	r := &removal{Removals: rs, p: p, dir: d, cause: byOperator, segment: history.RemovedSegment{Start: rec.Start, Uploaded: true}}
 	r.note(rec)
 	rs.keeper.Persist(bucket.HashPartition(p.TopicID(), p.Path()))
 }
 
 // cluster returns the id of the volume's cluster, or "".
-func (rs *Removals) cluster() string { return rs.table.manifests.Identity().Cluster }
+func (rs *Removals) cluster() string { return rs.manifests.Identity().Cluster }
 
 // manifest returns a manifest that has only the removed segment.
 func (r *removal) manifest(rec marker.Marker) (m bucket.Manifest, err error) {
@@ -303,7 +282,7 @@ func (r *removal) manifest(rec marker.Marker) (m bucket.Manifest, err error) {
 // beforeUnlink is called before each unlink, with no lock held. It makes the removal of a segment
 // durable. If an earlier process has renamed the segment, its note may have been lost.
 func (rs *Removals) beforeUnlink(d Dir, name string) {
-	if !strings.HasSuffix(name, bucket.LogSuffix+deletedSuffix) {
+	if !strings.HasSuffix(name, bucket.LogSuffix+history.DeletedSuffix) {
 		return
 	}
 	_, inode, err := rs.names.resolve(d, name)
@@ -337,6 +316,6 @@ func (rs *Removals) noteAgain(p *Partition, d Dir, start uint64, inode linux.Han
 	if inLog && !p.Compacted() {
 		r.cause = byTruncation
 	}
-	r.segment = RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: inLog && p.Compacted()}
+	r.segment = history.RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: inLog && p.Compacted()}
 	r.note(rec)
 }

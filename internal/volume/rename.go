@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -32,7 +33,7 @@ func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flag
 		return err
 	}
 	ns.removals.noteTrimmedEpochs(nameIn{od, oldName}, nameIn{nd, newName})
-	if od.Handle != nd.Handle || newName != oldName+deletedSuffix {
+	if od.Handle != nd.Handle || newName != oldName+history.DeletedSuffix {
 		ns.beforeManualRemoval(od, oldName)
 		ns.beforeReplacement(nameIn{od, oldName}, nameIn{nd, newName}, flags)
 	} else {
@@ -94,7 +95,7 @@ func (ns *Namespace) rename(from, to nameIn, flags uint32) error {
 		return unix.EXDEV
 	}
 
-	byBroker := from.dir.Handle == to.dir.Handle && to.name == from.name+deletedSuffix
+	byBroker := from.dir.Handle == to.dir.Handle && to.name == from.name+history.DeletedSuffix
 	if byBroker || !ns.becomesMissing(src) {
 		return ns.renameFile(src, dst, to, flags)
 	}
@@ -227,7 +228,7 @@ func (ns *Namespace) renameFile(src, dst *lockedName, to nameIn, flags uint32) e
 		}
 		src.backingName = src.name
 	}
-	renewStamp := ns.table.stamps.keep(f)
+	renewStamp := ns.stamps.keep(f)
 	defer renewStamp()
 	newBacking := to.name
 	if f.state != Local {
@@ -325,7 +326,7 @@ func (ns *Namespace) afterRename(d Dir, name string) {
 		ns.compaction.loadCompacted()
 	}
 	if name == rules.ServingFile() && ns.disk.IsRoot(d) {
-		ns.table.damage.endPassed()
+		ns.damage.endPassed()
 		ns.deletedTopics.resumeRemoved()
 	}
 	ns.table.noteManifestFileReplaced(d, name, rules)

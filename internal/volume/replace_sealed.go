@@ -77,9 +77,9 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	}
 	switch old.state {
 	case Uploaded:
-		ns.table.damage.noteWritten(old)
+		ns.damage.noteWritten(old)
 	case Rehydrating:
-		ns.table.damage.record(old, backing.Altered)
+		ns.damage.record(old, backing.Altered)
 	case Remote:
 		pass := func() error { return writeSuspectMarker(to.dir.FD, to.name, rec, backing.Altered) }
 		if err := ns.disk.Step("rename:pass", pass); err != nil {
@@ -112,7 +112,7 @@ func (ns *Namespace) replaceKeepingObject(src, dst *lockedName, to nameIn, flags
 	f.changes.Add(1)
 	*f.ensureTransfer() = fileTransfer{markerLink: to.link(), written: true}
 	ns.table.renameInTable(f, src.link(), to)
-	ns.table.damage.Suspect(f)
+	ns.damage.Suspect(f)
 	return nil
 }
 

@@ -73,7 +73,7 @@ type foundLog struct {
 // baseOffsets returns the base offsets of a directory's segments, also of those that the broker has
 // renamed. Any other name, such as N.log.gz, means that the segment has left the log.
 func baseOffsets(files map[string]*backingNames) (starts []uint64) {
-	brokers := []string{bucket.LogSuffix, bucket.LogSuffix + deletedSuffix, cleanedSuffix, bucket.LogSuffix + ".swap"}
+	brokers := []string{bucket.LogSuffix, bucket.LogSuffix + history.DeletedSuffix, cleanedSuffix, bucket.LogSuffix + ".swap"}
 	for file, n := range files {
 		start, suffix, _ := segment.ParseBaseOffset(file)
 		if slices.Contains(brokers, suffix) && (n.local || n.remote) {
@@ -137,7 +137,7 @@ func (dt *deletedTopics) findRemoved(ctx context.Context, stored *bucket.VolumeM
 	if err := dt.owner.CheckDeletion(ctx); err != nil {
 		return err
 	}
-	info, err := dt.store.Head(ctx, dt.table.manifests.VolumeKey())
+	info, err := dt.store.Head(ctx, dt.manifests.VolumeKey())
 	if err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *bucket.VolumeMa
 	log := stored.Logs[path]
 	m := &bucket.Manifest{Layout: layout.Kafka, Next: log.Start, Compacted: log.Compacted}
 	if inc, err := marker.ParseIncarnation(incarnation); err == nil {
-		m, err = manifest.Read[bucket.Manifest](ctx, dt.store, dt.table.manifests.Key(inc))
+		m, err = manifest.Read[bucket.Manifest](ctx, dt.store, dt.manifests.Key(inc))
 		if m == nil {
 			return err
 		}
@@ -263,7 +263,7 @@ func (dt *deletedTopics) compareLog(ctx context.Context, stored *bucket.VolumeMa
 
 	hasLostFiles := remains && loss.Cause == history.ByOperator
 	if hasLostFiles {
-		if err := dt.table.damage.addUnmarked(p, m, lost); err != nil {
+		if err := dt.damage.addUnmarked(p, m, lost); err != nil {
 			return err
 		}
 	}

@@ -81,6 +81,8 @@ type Scanner struct {
 type scanParts struct {
 	removals             *Removals
 	table                *Table
+	damage               *Damage
+	stamps               *Stamps
 	markers              *markerSteps
 	references           *referenceFinder
 	compaction           *compactionTracker

@@ -58,12 +58,12 @@ func (s *dirScan) findUnmountedRemovals(d Dir, starts []uint64) {
 		// cleaner nor a truncation has come by.
 		hasIndex, _ := linux.Exists(d.FD, segment.FormatBaseOffset(l.rec.Start)+bucket.IndexSuffix)
 		e := evidence{rec: l.rec, origin: backing.Removed}
-		isGap := position > 0 && s.table.damage.collectPlace(p, l.rec.Start, &e) == nil && !e.newFirst && e.objectMayReturn()
+		isGap := position > 0 && s.damage.collectPlace(p, l.rec.Start, &e) == nil && !e.newFirst && e.objectMayReturn()
 		if !hasIndex && !isGap {
 			return false
 		}
 
-		s.table.damage.recordAt(newLink(d.Handle, name), backing.Removed)
+		s.damage.recordAt(newLink(d.Handle, name), backing.Removed)
 		s.addMissing(p, missingEntry{rec: l.rec})
 		return true
 	})
@@ -76,7 +76,7 @@ func (s *dirScan) addMissing(p *Partition, e missingEntry) {
 	s.holeUploads[keyOf(e.rec)] = true
 	s.mu.Unlock()
 
-	s.table.damage.missing.add(p.dir, e)
+	s.damage.missing.add(p.dir, e)
 	p.removed.add(e.rec.Start)
 }
 

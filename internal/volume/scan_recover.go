@@ -105,7 +105,7 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 
 	// The cleaner's output can have the size and the mtime of the file that it replaces.
 	isNew := s.handedBack && linux.Birth(d.FD, name) > linux.Birth(d.FD, backing.UploadedName(name))
-	modified := (isNew || st.Mtim.Nano() > uploaded[1].Nano()) && !s.table.stamps.isValid(f)
+	modified := (isNew || st.Mtim.Nano() > uploaded[1].Nano()) && !s.stamps.isValid(f)
 	if !changed && !modified {
 		return nil
 	}
@@ -117,9 +117,9 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 	}
 	if s.handedBack && !damage.IsRemoval() && damage != backing.Reactivated {
 		transfer.origin = backing.HandedBack
-		s.table.damage.record(f, backing.HandedBack)
+		s.damage.record(f, backing.HandedBack)
 	}
-	s.table.damage.Suspect(f)
+	s.damage.Suspect(f)
 	return nil
 }
 
@@ -280,7 +280,7 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	if whole && err == nil {
 		s.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
 		if backing.ReadDamage(d.FD, name) != backing.NoDamage { // the examination removes the attribute
-			s.table.damage.Suspect(f)
+			s.damage.Suspect(f)
 		}
 		err := s.markers.restoreLocalNames("boot:back", f, Uploaded, byRecovery)
 		if err != nil || !s.tombstoned[keyOf(rec)] {

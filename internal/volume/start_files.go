@@ -133,11 +133,7 @@ func (f *File) savedLookups() []uint64 {
 // open transactions, and removes those that are no longer needed. An eviction saves them too, so
 // the store is needed only after a restore, a seeding, a DeleteRecords request, or an eviction by an
 // earlier version. bounds is the result of [Table.Bounds].
-func (p *Partition) UpdateStartFiles(ctx context.Context, bounds layout.Bounds) error {
-	return p.table.transfers.updateStartFiles(ctx, p, bounds)
-}
-
-func (tr *Transfers) updateStartFiles(ctx context.Context, p *Partition, bounds layout.Bounds) error {
+func (tr *Transfers) UpdateStartFiles(ctx context.Context, p *Partition, bounds layout.Bounds) error {
 	broker := tr.table.Broker()
 	tally, _ := p.Survey()
 	if broker == nil || broker.Kind() != layout.Kafka || tr.cache == nil || tally.Segments == 0 {

@@ -42,7 +42,7 @@ func (w *world) failGets() {
 func (w *world) updateStartFiles() error {
 	bounds, err := w.v.Table.Bounds()
 	w.do(err)
-	return w.partition("t-0").UpdateStartFiles(w.t.Context(), bounds)
+	return w.v.Transfers.UpdateStartFiles(w.t.Context(), w.partition("t-0"), bounds)
 }
 
 // wantStartFiles checks that exactly these segments have a start file, and that each one serves the

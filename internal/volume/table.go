@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -23,19 +24,31 @@ import (
 // A Table is the segment table of a volume: its partitions, and the files that the kernel knows or
 // that a partition needs. All methods may be called in parallel.
 type Table struct {
-	scanner    *Scanner
-	compaction *compactionTracker
 	disk       *disk.Disk
 	registry   *backing.Registry
 	deletions  *deletion.Queue
 	unlinked   *unlinkedFiles
 	writeback  *writeback
 	cache      *chunkcache.Cache
+	scanner    *Scanner
+	compaction *compactionTracker
+	damage     *Damage
 	layout     layout.Kind
 	quietTime  time.Duration
 	log        *slog.Logger
 	noMarker   marker.Marker // always zero; see File.rec
-	delegates
+
+	// The methods of [File] and [Partition] use these, because a File has room for only one pointer.
+	reader        *reader.Reader
+	manifests     *manifest.Builder
+	cold          *coldread.Policy
+	stamps        *Stamps
+	startups      *Startups
+	storeCheck    *StoreCheck
+	makeMutable   func(context.Context, *File, Mutation) error
+	suspectUpload func(f *File, rec, from marker.Marker, badBytes bool)
+
+	moveThrottle moveThrottle
 	watches      watchSet
 	requestSpace atomic.Pointer[func() bool] // see SetSpaceRequest
 
@@ -45,22 +58,6 @@ type Table struct {
 	partitions map[linux.Handle]*Partition
 	copying    map[string]bool // see SetCopying
 	onChange   func(linux.Handle)
-}
-
-// delegates are the parts of the volume to which the methods of [File] and [Partition] pass their
-// work. They are in the Table because a File has room for only one pointer. The Table's own methods
-// use only damage.
-type delegates struct {
-	transfers    *Transfers
-	storeCheck   *StoreCheck
-	startups     *Startups
-	repairer     *Repairer
-	reader       *reader.Reader
-	manifests    *manifest.Builder
-	cold         *coldread.Policy
-	stamps       *Stamps
-	damage       *Damage
-	moveThrottle moveThrottle
 }
 
 // FileOf returns the File of an inode, with a reference that the caller must release. A segment

@@ -23,6 +23,7 @@ import (
 // act. All methods may be called in parallel.
 type Transfers struct {
 	table      *Table
+	stamps     *Stamps
 	markers    *markerSteps
 	storeCheck *StoreCheck
 	repairer   *Repairer

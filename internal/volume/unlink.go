@@ -1,8 +1,14 @@
 package volume
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"slices"
+
+	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/volume/history"
 
 	"golang.org/x/sys/unix"
 
@@ -270,7 +276,7 @@ func (ns *Namespace) removeHiddenFiles(d Dir, name string) error {
 		}
 	}
 	if h, err := linux.HandleAt(fd, ""); err == nil {
-		defer ns.table.damage.missing.forgetDir(h)
+		defer ns.damage.missing.forgetDir(h)
 	}
 	for _, n := range names {
 		err := ns.removeHiddenFile(fd, n)
@@ -314,4 +320,23 @@ func (ns *Namespace) tombstoneHoleMarker(d Dir, name string) {
 	if err := ns.tombstoneLeftover(d.FD, markerName); err != nil && !errors.Is(err, unix.ENOENT) {
 		ns.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", backing.SegmentName(start), "err", err)
 	}
+}
+
+// logBrokerDeletion counts and logs the broker's deletion of a segment of the given size. It
+// ignores other files.
+func (ns *Namespace) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
+	_, suffix, ok := segment.ParseBaseOffset(name)
+	isLog := suffix == bucket.LogSuffix || suffix == bucket.LogSuffix+history.DeletedSuffix
+	if !ok || !isLog {
+		return
+	}
+	ns.metrics.BrokerDeleted()
+	if !ns.log.Enabled(context.Background(), slog.LevelDebug) {
+		return
+	}
+	path, err := ns.disk.PathOf(d.FD)
+	if err != nil {
+		path = err.Error()
+	}
+	ns.log.Debug("deleted by the broker", "partition", path, "segment", name, "bytes", bytes, "was", was.String())
 }

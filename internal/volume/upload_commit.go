@@ -67,9 +67,9 @@ func (u *Upload) commit() error {
 	f.adopted = len(u.Objects) == 0
 	*f.ensureTransfer() = fileTransfer{markerLink: u.logLink}
 	if u.goodCopy.chosen {
-		u.transfers.table.damage.Suspect(f)
+		u.transfers.damage.Suspect(f)
 	} else {
-		u.transfers.table.stamps.write(f)
+		u.transfers.stamps.write(f)
 	}
 	u.transfers.table.fileChangedLocked(f)
 	return nil

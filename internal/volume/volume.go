@@ -99,6 +99,7 @@ func (v *Volume) Ping() {
 	v.Member.Ping()
 	v.Deletions.Ping()
 	v.Deleted.Ping()
+	v.Removals.Recent.Ping()
 }
 
 // Manifest returns the volume's manifest, without a timestamp, and its key.

@@ -24,6 +24,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 )
 
@@ -293,10 +294,10 @@ func (w *world) listBacking(path string) []string {
 
 // delete removes a segment as Kafka does.
 func (w *world) delete(d Dir, name string) error {
-	if err := w.v.Namespace.Rename(d, name, d, name+deletedSuffix, 0); err != nil {
+	if err := w.v.Namespace.Rename(d, name, d, name+history.DeletedSuffix, 0); err != nil {
 		return err
 	}
-	return w.v.Namespace.Unlink(d, name+deletedSuffix)
+	return w.v.Namespace.Unlink(d, name+history.DeletedSuffix)
 }
 
 // unlinkInSwap removes a name as Kafka does when its startup completes a swap: without a rename. The

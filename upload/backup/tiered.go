@@ -236,7 +236,7 @@ func unverified(all []volume.Segment, compacted bool) (ranges []Range) {
 
 // addRemoved sets l.Removed.
 func (t *Tiered) addRemoved(l *Log, p *volume.Partition) {
-	for _, s := range t.Volume.Removals.Recent(p) {
+	for _, s := range t.Volume.Removals.Recent.Of(p) {
 		one := RemovedSegment{Segment: Segment{Base: s.Start, Uploaded: s.Uploaded}, Next: s.Next, Cleaned: s.Cleaned}
 		if s.Original {
 			one.Open = func(ctx context.Context) (File, error) { return t.openRemoved(ctx, p, s) }

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/history"
 )
 
 // tieredFile is a segment of a [Tiered] volume.
@@ -48,7 +49,7 @@ func (t *Tiered) open(ctx context.Context, p *volume.Partition, s volume.Segment
 }
 
 // openRemoved opens a segment that the broker has renamed in order to delete it.
-func (t *Tiered) openRemoved(ctx context.Context, p *volume.Partition, s volume.RemovedSegment) (File, error) {
+func (t *Tiered) openRemoved(ctx context.Context, p *volume.Partition, s history.RemovedSegment) (File, error) {
 	fd, err := s.Inode.Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 	if errors.Is(err, unix.ESTALE) {
 		return nil, fs.ErrNotExist

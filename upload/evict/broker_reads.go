@@ -78,7 +78,7 @@ func (e *Evictor) updateStartFiles(ctx context.Context) (first error) {
 		if p.Reason() == layout.Deleted || !pass.readBounds() { // the evictor reports unreadable checkpoints
 			continue
 		}
-		err := p.UpdateStartFiles(ctx, pass.bounds)
+		err := e.volume.Transfers.UpdateStartFiles(ctx, p, pass.bounds)
 		if !errors.Is(err, unix.ESTALE) { // the broker has removed the directory
 			first = cmp.Or(first, err)
 		}

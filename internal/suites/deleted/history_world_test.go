@@ -71,7 +71,7 @@ func (b *broker) newBackup(store *bucket.Bucket) *backup.Backup {
 			Volume: b.volume, Root: b.Root, Prefix: prefix, Manifests: b.manifests, ManifestTimeout: 15 * time.Second,
 			KeepsHistory: func(topic string) bool { return b.historyOf(topic) > 0 },
 		},
-		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Removals.Unsaved(),
+		Store: store, Interval: time.Minute, KeepDeleted: b.keep, History: b.historyOf, Unsaved: b.volume.Removals.Recent.Unsaved(),
 		Clock: b.volume.Clock,
 	})
 }

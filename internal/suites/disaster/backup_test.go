@@ -23,7 +23,7 @@ func (b *broker) newBackup() *backup.Backup {
 	if b.w.period > 0 {
 		volume.KeepsHistory = func(string) bool { return true }
 		options.History = b.w.periodOf
-		options.Unsaved = b.volume.Removals.Unsaved()
+		options.Unsaved = b.volume.Removals.Recent.Unsaved()
 	}
 	if b.w.reordering != nil {
 		options.Volume = observedVolume{volume, b}

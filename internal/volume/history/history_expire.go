@@ -44,7 +44,7 @@ func (p *pass) expireSegments(ctx context.Context, e *entry) error {
 			expired.Records = append(expired.Records, rec)
 		}
 	}
-	if err := p.opt.Volume.Tombstone(&expired); err != nil {
+	if err := p.tombstoneUntracked(&expired); err != nil {
 		return err
 	}
 	return p.rewrite(ctx, e, m)

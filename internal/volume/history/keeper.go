@@ -33,9 +33,8 @@ type Volume struct {
 	Identity func() backing.Identity
 	// CheckOwner fails unless the store confirms that this mount owns the volume.
 	CheckOwner func(context.Context) error
-	// Tombstone durably writes a tombstone for each upload of a manifest that has neither a marker
-	// nor a tombstone.
-	Tombstone func(*bucket.Manifest) error
+	// InUse tells which of the uploads a marker references, or may reference.
+	InUse func([]marker.Marker) *deletion.Usage
 }
 
 // Options configure a [Keeper].
@@ -55,6 +54,7 @@ type Options struct {
 	Prefix, SharePrefix string
 	Volume              Volume
 	Queue               *deletion.Queue
+	Registry            *backing.Registry
 	Clock               *clock.Clock // may be nil
 	// Step runs a durable step on the local disk, and Point a request between two crash points.
 	Step, Point backing.StepFunc

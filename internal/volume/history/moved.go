@@ -151,7 +151,7 @@ func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
 	}
 	m.Moved = true
 	if covered {
-		if err := p.opt.Volume.Tombstone(&m.Manifest); err != nil {
+		if err := p.tombstoneUntracked(&m.Manifest); err != nil {
 			return err
 		}
 		m.Manifest.Records = nil

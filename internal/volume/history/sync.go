@@ -251,7 +251,7 @@ func (p *pass) expire(ctx context.Context, e *entry) error {
 	if err := p.checkOwner(); err != nil {
 		return err
 	}
-	if err := p.opt.Volume.Tombstone(&e.manifest.Manifest); err != nil {
+	if err := p.tombstoneUntracked(&e.manifest.Manifest); err != nil {
 		return err
 	}
 	e.stored = false
