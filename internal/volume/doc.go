@@ -15,9 +15,8 @@
 //   - [Transfers] uploads, evicts and rehydrates segments.
 //
 // They are in one package because they share File.mu and the crash invariants. The parts that need
-// neither are in the packages disk, reader, manifest, membership, seed, ownership, deletion,
-// history and coldread. Those do not import this package, and call it only through the small
-// interfaces in their options.
+// neither are in the packages below it, such as payload, reader, sweep and history. Those do not
+// import this package, and call it only through the small interfaces in their options.
 //
 // # Guarantees
 //

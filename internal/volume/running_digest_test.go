@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
+	"github.com/tierfs/tierfs/internal/volume/payload"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -153,7 +154,7 @@ func TestMismatchDuringTheUpload(t *testing.T) {
 				u, err := w.prepare(w.partition("t-0"), w.written())
 				w.do(err)
 				defer u.Close()
-				if u.reader != nil || (u.Anomaly != nil) != c.unverified || u.Record.IndexSize > 0 || u.Record.Shared() == c.unverified {
+				if u.payload.ByDigest() || (u.Anomaly != nil) != c.unverified || u.Record.IndexSize > 0 || u.Record.Shared() == c.unverified {
 					t.Errorf("the second upload has the marker %+v and the fault %v", u.Record, u.Anomaly)
 				}
 			})
@@ -259,7 +260,7 @@ func TestCompressionDropsPagesBehindIt(t *testing.T) {
 	w.tune = compressing(bucket.CompressAlways)
 	w.reopen()
 	w.createSegment(nil)
-	log, _, _ := segmenttest.Kafka(writtenStart, 40, 5, dropStep/190) // the same offsets, in larger records
+	log, _, _ := segmenttest.Kafka(writtenStart, 40, 5, payload.DropStep/190) // the same offsets, in larger records
 	w.do(os.Remove(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(writtenStart)+".index")))
 	w.writeReported(0, log)
 
@@ -267,7 +268,7 @@ func TestCompressionDropsPagesBehindIt(t *testing.T) {
 	w.do(err)
 	defer u.Close()
 	pages := w.resident(filepath.Join(w.path, "t-0", name(writtenStart)))
-	if u.reader == nil || pages[0] > 0 {
+	if !u.payload.ByDigest() || pages[0] > 0 {
 		t.Errorf("the pages %v are cached", pages)
 	}
 }

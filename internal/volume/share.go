@@ -168,10 +168,10 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	}
 	var compare func() error
 	if verify != nil {
-		log := UploadObject{Key: stem.Log(), Body: u.content.Log, Log: true}
+		log := UploadObject{Key: stem.Log(), Body: u.payload.Log(), Log: true}
 		compare = func() error { return verify(ctx, log) }
 	}
-	local := &u.content.Log
+	local := new(u.payload.Log())
 	if u.goodCopy.chosen {
 		local = nil
 	}

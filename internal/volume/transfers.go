@@ -3,7 +3,6 @@ package volume
 import (
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/backing"
@@ -14,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/payload"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -47,20 +47,12 @@ type Transfers struct {
 	log        *slog.Logger
 
 	keepingPages sync.Map // from an *Upload to its descriptor of the segment; see keepPages
-	verified     byteCounter
+	verified     payload.Counter
 	digests      runningDigests
 }
 
 // VerifiedBytes returns how many bytes the verification of segments has read so far.
 func (tr *Transfers) VerifiedBytes() int64 { return tr.verified.Load() }
-
-// byteCounter counts the bytes that are written to it.
-type byteCounter struct{ atomic.Int64 }
-
-func (c *byteCounter) Write(p []byte) (int, error) {
-	c.Add(int64(len(p)))
-	return len(p), nil
-}
 
 // Refused is the error of an operation whose conditions are not met. It does not indicate a
 // failure.

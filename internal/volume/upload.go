@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume/payload"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -49,12 +50,10 @@ type Upload struct {
 	file      *File
 	logLink   link
 	changes   int64
-	sidecars  []sidecarStat // as of the verification
-	anchored  bool          // set if the next segment has an anchor file
-	sparse    bool          // set if the log cleaner has removed records, or may have
-	content   remote.Content
-	reader    *verifyingReader // of content.Log; nil if the segment was verified in advance
-	encoded   *remote.Encoded  // nil until the objects are built
+	sidecars  []sidecarStat    // as of the verification
+	anchored  bool             // set if the next segment has an anchor file
+	sparse    bool             // set if the log cleaner has removed records, or may have
+	payload   *payload.Payload // nil until Verify has the encryption key
 	share     sharedUpload
 	goodCopy  goodCopySearch
 	fds       []int
@@ -206,12 +205,7 @@ func (u *Upload) assignKeys() (err error) {
 // Close closes the upload's descriptors, and drops the backing file from the page cache.
 func (u *Upload) Close() {
 	u.dropPages()
-	if u.reader != nil {
-		u.reader.verifier.Close()
-	}
-	if u.encoded != nil {
-		u.encoded.Close()
-	}
+	u.payload.Close()
 	for _, fd := range u.fds {
 		_ = unix.Close(fd)
 	}

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
-	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/stall"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -32,19 +28,6 @@ func refuseWithoutKey(err error) error {
 	return err
 }
 
-// uploadReader returns a reader of the segment for an upload, which outlives ctx.
-func uploadReader(ctx context.Context, fd int) io.ReaderAt {
-	return diskpace.NewReader(context.WithoutCancel(ctx), fd)
-}
-
-// describe completes the content and the marker of a segment with the given body.
-func (u *Upload) describe(log objstore.Body) {
-	u.content.Topic = u.p.Name().Topic
-	u.content.SpoolDir = u.transfers.disk.State
-	u.content.Log = log
-	u.Record = u.content.Describe(u.Record)
-}
-
 // Encode builds the objects of the upload, which takes a while if they are compressed or encrypted.
 // It does nothing if FindOrClaim has found an upload to adopt. Begin calls it if the caller has
 // not. Encode fails with a [*Refused] if the segment has changed, and the caller must call Close
@@ -60,7 +43,7 @@ func (p *Verified) Encode(ctx context.Context) error {
 // verified. An upload can wait for the store or for another replica for a long time.
 func (u *Upload) refuseIfPlain(ctx context.Context) error {
 	key, err := activeKey(ctx, u.transfers.store)
-	if key != nil && u.content.Key == nil {
+	if key != nil && !u.payload.IsEncrypted() {
 		return refuse(status.ReasonChanged)
 	}
 	return err
@@ -74,27 +57,17 @@ func (u *Upload) encode(ctx context.Context) error {
 		return u.goodCopy.otherwise()
 	case u.share.closed:
 		return refuse(status.ReasonChanged)
-	case u.encoded != nil:
+	case u.payload.IsEncoded():
 		return nil
 	}
 
-	// Without a key, only a compression reads the segment here, and the PUT then reads the spool file.
-	// The segment's pages would push that file out of the page cache.
-	if u.reader != nil && u.content.Key == nil {
-		u.reader.dropBehind.Store(true)
-		defer u.reader.dropBehind.Store(false)
-	}
-
-	resume := stall.Pause(ctx) // encoding needs only the local disk
-	encoded, err := remote.Encode(ctx, u.transfers.store, u.Record, u.content)
-	resume()
+	encoded, err := u.payload.Encode(ctx, u.Record)
 	if errors.Is(err, remote.ErrChanged) {
 		return refuse(status.ReasonChanged)
 	}
 	if err != nil {
 		return err
 	}
-	u.encoded = encoded
 	u.Record = encoded.Marker
 	for _, b := range encoded.Bodies {
 		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == bucket.LogSuffix, suffix: b.Suffix})

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume/payload"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -167,7 +168,7 @@ func (tr *Transfers) goodCopyTest(ctx context.Context, p *Partition, s Segment, 
 	}
 	defer unix.Close(fd)
 
-	found, written, ok := savedMismatch(fd)
+	found, written, ok := payload.SavedMismatch(fd)
 	if key != nil {
 		found, written = key.Digest(found), key.Digest(written)
 	}

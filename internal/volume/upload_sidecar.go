@@ -2,12 +2,10 @@ package volume
 
 import (
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
-	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
@@ -74,20 +72,6 @@ func (u *Upload) openSidecars(dir int, s Segment) error {
 	return nil
 }
 
-// readSidecar returns the content of an open sidecar file, or nil if it is missing or unreadable.
-func (u *Upload) readSidecar(suffix string) []byte {
-	i := slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
-	if i < 0 {
-		return nil
-	}
-	f := u.content.Others[i]
-	raw := make([]byte, f.Size)
-	if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
-		return nil
-	}
-	return raw
-}
-
 // openSidecar opens one sidecar file and adds it to the upload. A file that is not regular cannot
 // be the broker's and is skipped. Opening such a file never blocks.
 func (u *Upload) openSidecar(dir int, stem, suffix string) error {
@@ -111,7 +95,7 @@ func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 		return linux.PathError("stat", name, err)
 	}
 	if st.Size <= maxSidecarSize {
-		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: linux.Reader(fd)})
+		u.payload.AddSidecar(suffix, fd, st.Size)
 		return nil
 	}
 	u.transfers.log.Warn("an index file or producer snapshot is larger than 64 MiB and is not uploaded; a restore will lack it",

@@ -3,15 +3,9 @@ package volume
 import (
 	"context"
 	"fmt"
-	"io"
 
-	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/broker/segment"
-	"github.com/tierfs/tierfs/internal/bucket/remote"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume/digest"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -34,24 +28,19 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, end 
 	if err := u.markSuspect(u.segment); err != nil {
 		return err
 	}
-	hasher := remote.NewHasher(u.transfers.store)
-	blocks := new(segment.BlockChecksumsWriter)
-	r := diskpace.Scan(ctx, fd, size)
-	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
+	scanned, complete, err := u.payload.ScanOpaque(ctx, fd, size)
 	switch {
 	case err != nil:
 		return err
-	case n != size || u.file.changes.Load() != u.changes:
+	case !complete || u.file.changes.Load() != u.changes:
 		return refuse(status.ReasonWriting)
 	}
 
-	u.differsFromWritten(fd, size, hasher.Digest()) // the written digest identifies a good copy
+	u.differsFromWritten(fd, size, scanned.Digest()) // the written digest identifies a good copy
 	u.Anomaly = &VerificationError{why}
 	u.goodCopy.wanted = !IsKept(u.file)
 	u.sparse = true
-	u.Record = marker.Marker{Start: u.segment.Start, End: end, Size: size, LogHash: hasher.Digest()}
-	u.content.BlockChecksums = blocks
-	u.describe(hasher.Body(uploadReader(ctx, fd), size))
+	u.Record = u.payload.DescribeOpaque(ctx, scanned, end)
 	return nil
 }
 
@@ -79,13 +68,7 @@ func (u *Upload) findTruncation(missing uint64) error {
 		return fault
 	}
 
-	isMissing := func(relative uint32) bool {
-		return missing <= s.Start+uint64(relative) && s.Start+uint64(relative) < s.Next
-	}
-	offsets, times := kafka.OffsetIndex(u.readSidecar(".index")), kafka.TimeIndex(u.readSidecar(".timeindex"))
-	inOffsets := offsets.Len() > 0 && isMissing(offsets.At(offsets.Len()-1).Relative)
-	inTimes := times.Len() > 0 && isMissing(times.At(times.Len()-1).Relative)
-	if !inOffsets && !inTimes {
+	if !u.payload.IndexEndsIn(missing, s.Next) {
 		return nil
 	}
 	u.reportDamage(fault)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,17 +11,14 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
-	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
-	"github.com/tierfs/tierfs/internal/volume/digest"
-	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/internal/volume/payload"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // Verification is the first step of an upload. It reads the segment, and computes its marker: the
 // offsets, size and digest that stand for the data once the local copy is gone. A segment with a
-// running digest is not read in this step: see upload_digest.go.
+// running digest is not read in this step. Package payload reads the data, and this file judges it.
 //
 // No lock is held meanwhile, so the broker can still change the file, as when a follower truncates
 // its log. Each change increments File.changes. The upload notes that counter before it reads, and
@@ -64,10 +59,14 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 
 	// Without its encryption key or space for its intent, the upload would fail later, and each
 	// retry would read the whole segment in vain.
-	u.content.Key, err = activeKey(ctx, tr.store)
+	key, err := activeKey(ctx, tr.store)
 	if err != nil {
 		return nil, err
 	}
+	u.payload = payload.New(payload.Options{
+		Store: tr.store, Key: key, Broker: u.broker, Topic: p.Name().Topic, Start: s.Start,
+		SpoolDir: tr.disk.State, Verified: &tr.verified, Log: tr.log,
+	})
 	if err := tr.disk.Reserve.CheckSpaceForStep(); err != nil {
 		return nil, linux.PathError("write", backing.StateDir+"/intents", err)
 	}
@@ -221,11 +220,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		return nil
 	}
 
-	// One read from the disk serves the digest, the checks and, through the page cache, the PUT.
-	hasher := remote.NewHasher(u.transfers.store)
-	index := u.newIndexVerifier(size)
-	data := io.TeeReader(diskpace.Scan(ctx, fd, size), io.MultiWriter(hasher, &u.transfers.verified))
-	summary, err := digest.Walk(data, size, s.Start, u.broker.Format(), index)
+	scanned, err := u.payload.Scan(ctx, fd, size)
 
 	// Rule out the other causes of an error before the segment counts as corrupt.
 	switch {
@@ -237,21 +232,21 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		return refuse(status.ReasonWriting)
 	case err != nil:
 		return u.prepareUnverified(ctx, fd, size, s.Next-1, err)
-	case u.differsFromWritten(fd, size, hasher.Digest()):
+	case u.differsFromWritten(fd, size, scanned.Digest()):
 		return u.prepareUnverified(ctx, fd, size, s.Next-1, errNotAsWritten)
 	}
 
 	// The marker of a truncated segment has its true end, so that readers of the store see the gap.
-	if u.endsEarly(summary) {
+	if u.endsEarly(scanned.Contents) {
 		u.goodCopy.wanted = true
-		if fault := u.findTruncation(summary.End + 1); fault != nil {
-			return u.prepareUnverified(ctx, fd, size, summary.End, fault)
+		if fault := u.findTruncation(scanned.End + 1); fault != nil {
+			return u.prepareUnverified(ctx, fd, size, scanned.End, fault)
 		}
 	}
 
 	// No checksum covers a batch's base offset, so compare the end with the next segment's start.
-	if why := u.broker.Follows(summary.End, s.Next, u.anchored); why != "" {
-		fault := fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, summary.End, s.Next)
+	if why := u.broker.Follows(scanned.End, s.Next, u.anchored); why != "" {
+		fault := fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, scanned.End, s.Next)
 
 		// Suppose that the segments start at 0, 100 and 200, and a flipped bit makes the first end
 		// at 355 instead of 99. With that end in its marker, a restore would omit the other two.
@@ -266,20 +261,9 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		u.Anomaly = &VerificationError{fault}
 	}
 
-	u.setRecord(summary, hasher.Digest())
-	u.useIndex(index)
-	u.describe(hasher.Body(uploadReader(ctx, fd), size))
+	u.sparse = scanned.Sparse
+	u.Record = u.payload.DescribeValid(ctx, scanned)
 	return nil
-}
-
-// setRecord begins the marker of a segment whose batches are valid.
-func (u *Upload) setRecord(c digest.Contents, hash marker.Digest) {
-	u.sparse = c.Sparse
-	u.Record = marker.Marker{
-		Start: c.Start, End: c.End, Size: c.Size,
-		FirstTimestamp: c.FirstTimestamp, MaxTimestamp: c.MaxTimestamp,
-		LogHash: hash,
-	}
 }
 
 // sealedSize returns the segment's size. It fails with a [*Refused] if the segment is too large for
@@ -299,38 +283,4 @@ func (u *Upload) sealedSize(fd int) (int64, error) {
 		return 0, refuse(status.ReasonWriting)
 	}
 	return st.Size, nil
-}
-
-// newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
-// the upload.
-func (u *Upload) newIndexVerifier(size int64) *backing.IndexVerifier {
-	raw := u.readSidecar(u.broker.IndexSuffix())
-	if i := u.indexPosition(); i >= 0 && raw == nil {
-		u.content.Others = slices.Delete(u.content.Others, i, i+1)
-	}
-	return backing.NewIndexVerifier(raw, size, u.broker.Format())
-}
-
-// indexPosition returns the position of the segment's index among the open sidecar files, or -1.
-func (u *Upload) indexPosition() int {
-	suffix := u.broker.IndexSuffix()
-	return slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
-}
-
-// useIndex moves the index from the other sidecar files to u.content.Index, where remote reads look
-// up the boundaries of batches. A wrong index would make reads of an intact object fail, so it is
-// left out of the upload, and reads locate the batches without it.
-func (u *Upload) useIndex(verifier *backing.IndexVerifier) {
-	i := u.indexPosition()
-	if i < 0 {
-		return
-	}
-	index := u.content.Others[i]
-	u.content.Others = slices.Delete(u.content.Others, i, i+1)
-
-	if verifier.Err() != nil {
-		u.transfers.log.Warn("an index does not match its segment and is not used", "segment", u.logLink.name)
-		return
-	}
-	u.content.Index = &index
 }
