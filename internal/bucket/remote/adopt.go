@@ -8,17 +8,33 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/share"
+	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // Adopt takes the reference that a shared marker names, on the upload that the marker describes.
 // The marker must be durable first: see [share.Group.Adopt].
+//
+// A missing sidecar object may be the deletion notice of a full store. If another reference is too new to
+// rule that out, Adopt waits until it is old enough. A refusal would leave a gap in a restored log.
 func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
 	adopted, err := s.adopt(ctx, group)
-	if err == nil && s.hasSidecar() && adopted.Sidecar < 0 && !adopted.Established {
+	switch {
+	case err != nil || !s.hasSidecar() || adopted.Sidecar >= 0:
+		return err
+	case !adopted.Referenced:
 		return fmt.Errorf("%w: %s has neither a sidecar object nor another reference", share.ErrNotAdoptable, s.Key())
+	case adopted.EstablishedIn == 0:
+		return nil
 	}
+
+	// If the other reference goes meanwhile, this one continues it. A deletion that saw neither has ended
+	// after the wait, and the second adoption then finds no object.
+	if !clock.Sleep(ctx, adopted.EstablishedIn) {
+		return fmt.Errorf("%s lacks its sidecar object, and may be about to be deleted: %w", s.Key(), context.Cause(ctx))
+	}
+	_, err = s.adopt(ctx, group)
 	return err
 }
 

@@ -18,12 +18,14 @@ func TestAdoptWithoutSidecar(t *testing.T) {
 	for name, c := range map[string]struct {
 		otherRef      bool
 		before, after time.Duration // the other reference
+		deleted       bool          // a deletion that has missed that reference ends just in time
 		want          error
 	}{
 		"no other reference": {want: share.ErrNotAdoptable},
-		"another adopter":    {true, time.Hour, wait, share.ErrNotAdoptable},
-		"the uploader":       {true, 0, 0, nil},
-		"an old reference":   {true, time.Hour, 3 * wait, nil},
+		"a late reference":   {true, time.Hour, wait, true, share.ErrNotAdoptable},
+		"a new reference":    {true, time.Hour, wait, false, nil},
+		"the uploader":       {true, 0, 0, false, nil},
+		"an old reference":   {true, time.Hour, 3 * wait, false, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -37,6 +39,10 @@ func TestAdoptWithoutSidecar(t *testing.T) {
 					must(t, group.PutRef(t.Context(), stem, 1))
 				}
 				time.Sleep(c.after)
+
+				if c.deleted {
+					time.AfterFunc(2*wait-c.after, func() { _ = store.Delete(t.Context(), stem.Log()) })
+				}
 
 				s.Marker.RefID = 2
 				if err := s.Adopt(t.Context(), group); !errors.Is(err, c.want) {

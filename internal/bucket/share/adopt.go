@@ -24,9 +24,10 @@ var ErrNotAdoptable = errors.New("the upload in the store cannot be shared")
 type Adopted struct {
 	Log     objstore.Info // the segment's object, with its metadata
 	Sidecar int64         // size of the sidecar object in bytes; -1 if there is none
-	// Established is set if another reference has prevented the upload's deletion. Otherwise a missing
-	// sidecar object counts as a deletion notice.
-	Established bool
+	// Referenced is set if the upload has another reference. Once that is old enough, it has prevented the
+	// upload's deletion. Until then, a missing sidecar object counts as a deletion notice.
+	Referenced    bool
+	EstablishedIn time.Duration // 0 if the reference is old enough
 }
 
 // PutRef writes the reference for an upload that this volume is about to make. The caller calls it
@@ -84,16 +85,32 @@ func (g *Group) AdoptShifted(ctx context.Context, s bucket.Stem, refID marker.Re
 	if info.Archived {
 		return Adopted{}, fmt.Errorf("%w: %s is in an archive storage class", ErrNotAdoptable, s.Log())
 	}
-	return Adopted{Log: info, Sidecar: sidecarSize(u), Established: g.isEstablished(u, s.Ref(refID), info.Modified)}, nil
+	adopted := Adopted{Log: info, Sidecar: sidecarSize(u)}
+	adopted.EstablishedIn, adopted.Referenced = g.untilEstablished(u, s.Ref(refID), info.Modified)
+	return adopted, nil
 }
 
-// isEstablished reports whether an upload has a reference other than own that every deleter has seen.
-// A new one may belong to a volume that is just as late, unless no deletion can be that far yet.
-func (g *Group) isEstablished(u bucket.ListedUpload, own string, uploaded time.Time) bool {
+// untilEstablished returns how long it takes until every deleter has seen a reference other than own, or
+// false if there is none. A new one may belong to a volume that is just as late, unless no deletion
+// can be that far yet.
+func (g *Group) untilEstablished(u bucket.ListedUpload, own string, uploaded time.Time) (time.Duration, bool) {
 	now := u.Objects[slices.IndexFunc(u.Objects, func(o bucket.ListedObject) bool { return o.Key == own })].Modified
-	return slices.ContainsFunc(u.All(bucket.KindRef), func(o bucket.ListedObject) bool {
-		return o.Key != own && (now.Sub(o.Modified) > 2*g.wait() || o.Modified.Sub(uploaded) < g.wait())
-	})
+
+	var waits []time.Duration
+	for _, o := range u.All(bucket.KindRef) {
+		age := now.Sub(o.Modified)
+		switch {
+		case o.Key == own:
+		case age > 2*g.wait(), o.Modified.Sub(uploaded) < g.wait():
+			return 0, true
+		default:
+			waits = append(waits, 2*g.wait()-age+time.Second) // a store's times may have whole seconds
+		}
+	}
+	if len(waits) == 0 {
+		return 0, false
+	}
+	return slices.Min(waits), true
 }
 
 // listWith lists an upload's objects, and retries until the listing includes ref, which the caller
