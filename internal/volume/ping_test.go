@@ -179,5 +179,6 @@ func isComponent(pkg string) bool {
 	if !ours {
 		return pkg == "" || pkg == "sync/atomic"
 	}
-	return strings.HasPrefix(name, "internal/")
+	isStore := name == "internal/objstore" || name == "internal/objstore/sim"
+	return strings.HasPrefix(name, "internal/") && !isStore
 }
