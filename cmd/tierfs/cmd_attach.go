@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/recovery/attach"
+
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -191,7 +193,7 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 			return name == "from" || name == "store"
 		})
 		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"},
-			unused, strings.Fields(when(hasMounts, "target-store")))
+			unused, strings.Fields(when2(hasMounts, "target-store")))
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):
@@ -236,4 +238,32 @@ func pairs(flag, syntax string, values []string) (map[string]string, error) {
 		all[key] = value
 	}
 	return all, nil
+}
+
+func (r *attachRequest) addScopedFlags(f *pflag.FlagSet) {
+	f.StringArrayVar(&r.Scoped.AcceptLoss, "accept-loss-for", nil, "like --accept-loss, but only for the source's topics that match `GLOB`; can be repeated")
+	f.StringArrayVar(&r.Scoped.AcceptRetention, "accept-retention-for", nil, "like --accept-retention, but only for the source's topics that match `GLOB`; can be repeated")
+}
+
+// parseTopicConfigs separates the values of --topic-config for all topics from those with a pattern.
+// Neither a topic's name nor the key of a setting can contain a colon.
+func (r *attachRequest) parseTopicConfigs() (err error) {
+	const syntax = "KEY=VALUE or GLOB:KEY=VALUE"
+	r.TopicConfigs, err = pairs("--topic-config", syntax, r.topicConfigs)
+	if err != nil {
+		return err
+	}
+	for _, one := range r.topicConfigs {
+		name, value, _ := strings.Cut(one, "=")
+		pattern, key, scoped := strings.Cut(name, ":")
+		if !scoped {
+			continue
+		}
+		if pattern == "" || key == "" || strings.Contains(key, ":") {
+			return fmt.Errorf("--topic-config %q: use %s", one, syntax)
+		}
+		delete(r.TopicConfigs, name)
+		r.Scoped.Configs = append(r.Scoped.Configs, attach.ScopedConfig{Pattern: pattern, Key: key, Value: value})
+	}
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/schollz/progressbar/v3"
@@ -94,21 +95,30 @@ func (r *attachRequest) onMounts(ctx context.Context, plan *attachplan.Plan) err
 	}
 	if r.discard {
 		results, err := attach.Discard(ctx, plan, mounts)
-		return errors.Join(err, r.printDiscarded(results))
+		printDiscarded(r.textOutput(), results)
+		if r.asJSON {
+			err = errors.Join(err, printJSON(r.p.stdout, attachedMounts{Mounts: results}))
+		}
+		return err
 	}
-	bar := r.p.progress("preparing the directories", progressbar.OptionShowBytes(false))
+	bar := newBar(r.p.stderr, "preparing the directories", progressbar.OptionShowBytes(false))
 	results, err := attach.PrepareOrDiscard(ctx, plan, mounts, func(done, total int64) {
 		showProgress(bar, done, total)
 	})
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
-	return r.printPrepared(plan, mounts, results)
+
+	next := printPrepared(r.textOutput(), plan, r.planFile, mounts, results)
+	if r.asJSON {
+		return printJSON(r.p.stdout, attachedMounts{results, next})
+	}
+	return nil
 }
 
 // showSteps makes the request show a progress bar, and returns it.
 func (r *attachRequest) showSteps() *progressbar.ProgressBar {
-	bar := r.p.progress("connecting", progressbar.OptionShowBytes(false))
+	bar := newBar(r.p.stderr, "connecting", progressbar.OptionShowBytes(false))
 	r.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
 		showProgress(bar, done, total)
@@ -123,15 +133,15 @@ func (r *attachRequest) showSteps() *progressbar.ProgressBar {
 // showRun prints the plan, the progress and the outcome of a run that creates topics.
 func (r *attachRequest) showRun(run func(announce func(*attachplan.Plan)) (*attach.Report, error)) error {
 	bar := r.showSteps()
-	report, err := run(func(plan *attachplan.Plan) {
+	result, err := run(func(plan *attachplan.Plan) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		printPlan(r.textOutput(), plan)
 	})
 	err = errors.Join(err, bar.Clear())
-	if report == nil {
+	if result == nil {
 		return err
 	}
-	return errors.Join(r.printAttached(report), err)
+	return errors.Join(r.showAttached(result), err)
 }
 
 // settingsOf returns the command's settings with another store. The endpoint and the credentials
@@ -153,21 +163,7 @@ func (r *attachRequest) settingsOf(url string) (*config.Config, error) {
 func (r *attachRequest) showProposal(proposal *attach.Proposal) error {
 	out := r.textOutput()
 	plan := proposal.Plan
-	if len(plan.Topics) > 0 {
-		printPlan(out, plan)
-	}
-	for i := range plan.Topics {
-		printDifferences(out, plan.Topics[i].Name, attach.Compare(&plan.Topics[i]))
-	}
-	printNotApplied(out, plan.NotApplied)
-	printAlreadyAttached(out, len(proposal.Attached))
-	for _, text := range proposal.Warnings {
-		fmt.Fprintln(out, "note: "+text)
-	}
-	for _, e := range proposal.Existing {
-		fmt.Fprintf(out, "exists: %s: %s\n", e.Topic, e.Text)
-	}
-	leftOut := printFailed(out, plan.Incomplete, proposal.LeftOut)
+	leftOut := printProposal(out, proposal)
 	if r.asJSON && (!r.generate || r.planFile != "") {
 		if err := printJSON(r.p.stdout, proposal); err != nil {
 			return err
@@ -179,7 +175,7 @@ func (r *attachRequest) showProposal(proposal *attach.Proposal) error {
 		if err := r.savePlan(plan); err != nil {
 			return err
 		}
-		printPrepareCommand(out, r, plan)
+		printPrepareCommand(out, plan, r.planFile)
 	default:
 		fmt.Fprintln(out, "dry run: nothing was changed")
 	}
@@ -195,5 +191,33 @@ func (r *attachRequest) savePlan(plan *attachplan.Plan) error {
 		return err
 	}
 	_, err = r.p.stdout.Write(content)
+	return err
+}
+
+// textOutput returns where text goes: to standard error if standard output has JSON.
+func (r *attachRequest) textOutput() io.Writer {
+	printsPlan := r.generate && r.planFile == ""
+	if r.asJSON || printsPlan {
+		return r.p.advice.Writer(r.p.stderr)
+	}
+	return r.p.advice.Writer(r.p.stdout)
+}
+
+// attachedMounts is the JSON output of the steps that work on mounts.
+type attachedMounts struct {
+	Mounts []attach.MountResult `json:"mounts"`
+	Next   string               `json:"next,omitempty"` // the command that executes the plan
+}
+
+// showAttached prints the outcome of a run, and returns an error unless it is complete.
+func (r *attachRequest) showAttached(result *attach.Report) error {
+	w := r.textOutput()
+	err := printAttached(w, result)
+	if len(result.Failed) > 0 && r.execute {
+		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", human.ShellQuote(r.planFile))
+	}
+	if r.asJSON {
+		err = errors.Join(err, printJSON(r.p.stdout, result))
+	}
 	return err
 }

@@ -73,14 +73,14 @@ func TestAttachOutput(t *testing.T) {
 		_, err = attach.ReadPlan(r.planFile)
 		must(t, err)
 	}
-	must(t, r.printAttached(&attach.Report{Topics: []attach.TopicResult{{Name: "new", Existed: true}}}))
+	must(t, r.showAttached(&attach.Report{Topics: []attach.TopicResult{{Name: "new", Existed: true}}}))
 	if got := stdout.String(); !strings.HasPrefix(got, "already attached") || !strings.Contains(got, "no records were added") || strings.Contains(got, "attached 1") {
 		t.Errorf("after a repeat: %s", got)
 	}
 	mounts := []attach.Mount{{Node: 1, Store: "s3://b/new"}}
 	results := []attach.MountResult{{Mountpoint: "/data"}}
 	results[0].Node = 1
-	must(t, r.printPrepared(plan, mounts, results))
+	printPrepared(r.textOutput(), plan, r.planFile, mounts, results)
 	for _, want := range []string{
 		"new (was old)", "new-0 ends at offset 10, but the source had reached at least 12", "began at offset 7",
 		"also prepared on broker 2: tierfs attach --plan " + r.planFile + " --execute --command-config client.properties --target-store s3://b/new\n",
@@ -93,7 +93,7 @@ func TestAttachOutput(t *testing.T) {
 	if err := r.showProposal(&attach.Proposal{Plan: plan}); exitStatus(err) != 1 {
 		t.Errorf("with an incomplete plan: %v", err)
 	}
-	if err := r.printAttached(&attach.Report{Groups: []attach.GroupResult{{Name: "g", Problem: "is active"}}}); exitStatus(err) != 1 {
+	if err := r.showAttached(&attach.Report{Groups: []attach.GroupResult{{Name: "g", Problem: "is active"}}}); exitStatus(err) != 1 {
 		t.Errorf("with a group that was not restored: %v", err)
 	}
 }

@@ -97,16 +97,16 @@ func (p *program) bench(ctx context.Context, plan *bench.Plan, asJSON bool) erro
 	if err := plan.Print(p.stderr); err != nil {
 		return err
 	}
-	report, err := plan.Run(ctx, func(step string) {
+	result, err := plan.Run(ctx, func(step string) {
 		if _, err := fmt.Fprintln(p.stderr, "progress: "+step); err != nil {
 			cancel(err)
 		}
 	})
 	switch {
-	case len(report.Results) == 0:
+	case len(result.Results) == 0:
 		return err
 	case asJSON:
-		return errors.Join(err, printJSON(p.stdout, report))
+		return errors.Join(err, printJSON(p.stdout, result))
 	}
-	return errors.Join(err, report.Print(p.stdout))
+	return errors.Join(err, result.Print(p.stdout))
 }

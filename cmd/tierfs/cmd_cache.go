@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
@@ -84,7 +83,7 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 	if err != nil {
 		return err
 	}
-	bar := p.progress("dropping segments", progressbar.OptionShowBytes(false))
+	bar := newBar(p.stderr, "dropping segments", progressbar.OptionShowBytes(false))
 	d, err := acrossTakeovers(p, bar, func() (commands.Dropped, error) {
 		return commands.DropCache(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	})
@@ -94,19 +93,8 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 	if asJSON {
 		return errors.Join(err, printJSON(p.stdout, d))
 	}
-	fmt.Fprintf(p.stdout, "dropped %s from the chunk cache and %s from the page cache\n", human.Size(d.ChunkCacheBytes), human.Size(d.PageCacheBytes))
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(p.stdout, "%s will be read from the store\n", english.Plural(int(d.RemoteSegments), "evicted segment", ""))
-	if d.UploadedSegments > 0 {
-		fmt.Fprintf(p.stdout, "%s will be read from the local disk; to read from the store, run `tierfs evict --all` first\n",
-			english.Plural(int(d.UploadedSegments), "local segment", ""))
-	}
-	if d.SkippedSegments > 0 {
-		fmt.Fprintf(p.stdout, "skipped %s (active or not uploaded yet)\n", english.Plural(int(d.SkippedSegments), "local segment", ""))
-	}
-	return nil
+	printDropped(p.stdout, d, err == nil)
+	return err
 }
 
 func cacheWarmCommand(p *program) *cobra.Command {
@@ -159,7 +147,7 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		return err
 	}
 	what := admin.CacheRequest{Since: since, Topic: topics.Encode()}
-	bar := p.progress("warming")
+	bar := newBar(p.stderr, "warming")
 	r, err := acrossTakeovers(p, bar, func() (admin.WarmResult, error) {
 		return commands.WarmCaches(ctx, targets, what, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	})
@@ -177,15 +165,6 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 	if asJSON {
 		return errors.Join(err, printJSON(p.stdout, r))
 	}
-	if r.Segments == 0 {
-		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+human.Time(since)))
-	} else {
-		fmt.Fprintf(p.stdout, "cached %s of %s in %s; fetched %s from the store\n",
-			human.Size(r.CachedBytes), human.Size(r.Bytes),
-			english.Plural(int(r.Segments), "evicted segment", ""), human.Size(r.FetchedBytes))
-	}
-	if r.LocalSegments > 0 {
-		fmt.Fprintf(p.stdout, "skipped %s\n", english.Plural(int(r.LocalSegments), "local segment", ""))
-	}
+	printWarmed(p.stdout, r, since)
 	return err
 }

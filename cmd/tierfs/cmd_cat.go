@@ -261,9 +261,9 @@ func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*ca
 		o.Topic = name
 		o.TopicID = r.ids[name]
 		o.Past = r.past[name]
-		s, report, err := cat.Select(ctx, c, o)
+		s, result, err := cat.Select(ctx, c, o)
 		if err != nil {
-			p.printCatProblems(report)
+			printCatProblems(p.stderr, result, p.warn)
 			return nil, false, err
 		}
 		topics = append(topics, s)
@@ -320,60 +320,17 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 	left := r.Count
 	for _, s := range topics {
 		s.Options.Count = left
-		report, err := s.Write(ctx, p.stdout)
+		result, err := s.Write(ctx, p.stdout)
 		if err == nil && r.past == nil {
-			p.printCatEnds(s.Options.Topic, report)
+			printCatEnds(p.stderr, s.Options.Topic, result)
 		}
-		p.printCatProblems(report)
-		complete = complete && report.Complete()
-		left -= report.Counted
+		printCatProblems(p.stderr, result, p.warn)
+		complete = complete && result.Complete()
+		left -= result.Counted
 		reachedCount := r.Count > 0 && left == 0
 		if err != nil || reachedCount {
 			return complete, err
 		}
 	}
 	return complete, nil
-}
-
-// printCatEnds says where the store's records end.
-func (p *program) printCatEnds(topic string, r *cat.Report) {
-	if !r.Deleted.IsZero() {
-		fmt.Fprintf(p.stderr, "%s: the topic was deleted at %s\n", topic, human.Minute(r.Deleted))
-	}
-	if r.Predecessors != "" {
-		fmt.Fprintf(p.stderr, "%s: this is the existing topic; for a deleted one of that name, use %s\n", topic, r.Predecessors)
-	}
-	for _, one := range r.Partitions {
-		if one.Stored {
-			fmt.Fprintf(p.stderr, "%s: the store ends before offset %d%s\n", one.Name, one.End,
-				when(one.Watermark > one.End, fmt.Sprintf("; the broker had reached offset %d", one.Watermark)))
-		}
-		if one.Open != nil {
-			fmt.Fprintf(p.stderr, "%s: stopped at offset %d, in a transaction that is open where the store ends; --isolation read_uncommitted reads the rest\n", one.Name, *one.Open)
-		}
-	}
-}
-
-// printCatProblems prints the findings and the errors of the partitions.
-func (p *program) printCatProblems(r *cat.Report) {
-	printed := map[string]bool{}
-	report := func(findings []catalog.Finding) {
-		for _, f := range findings {
-			if !printed[f.Text] {
-				p.warn(f.String())
-			}
-			printed[f.Text] = printed[f.Text] || f.Partition == ""
-		}
-	}
-	report(r.Findings)
-	for _, one := range r.Partitions {
-		report(one.Findings)
-		if one.Err != nil {
-			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", one.Name, human.OneLine(one.Err))
-		}
-		if u := one.Undecoded; u.Records > 0 {
-			fmt.Fprintf(p.stderr, "tierfs: %s: %s could not be decoded, so the output has base64 instead; the first is at offset %d: %s\n",
-				one.Name, human.Quantity(u.Records, "record"), u.Offset, human.OneLine(u.Reason))
-		}
-	}
 }

@@ -98,13 +98,13 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*cat.
 			return false, human.Usage(errors.New("an Iggy server has no topic with schemas; name a registry with --schema-registry"))
 		}
 		if byCluster[s.Cluster()] == nil {
-			source, report, err := p.readSchemas(ctx, r, s)
-			p.printCatProblems(report)
+			source, result, err := p.readSchemas(ctx, r, s)
+			printCatProblems(p.stderr, result, p.warn)
 			if err != nil {
 				return false, err
 			}
 			byCluster[s.Cluster()] = source
-			complete = complete && report.Complete()
+			complete = complete && result.Complete()
 		}
 		s.Options.Decoder = schemas.NewDecoder(byCluster[s.Cluster()], s.Options.Topic)
 	}
@@ -126,41 +126,41 @@ func (p *program) readSchemas(ctx context.Context, r *catRequest, of *cat.Select
 	}
 	lacksHistory := false
 	if r.IncludeRemoved || r.past != nil {
-		report, err := visitSchemaTopic(ctx, r, of, true, add)
-		lacksHistory = err != nil || !report.Complete()
+		result, err := visitSchemaTopic(ctx, r, of, true, add)
+		lacksHistory = err != nil || !result.Complete()
 	}
-	report, err := visitSchemaTopic(ctx, r, of, false, add)
+	result, err := visitSchemaTopic(ctx, r, of, false, add)
 	if err == nil && lacksHistory {
 		p.warn(fmt.Sprintf("the history of %s is incomplete or unreadable, so removed schemas may be missing; "+
 			"`tierfs cat --include-removed` of that topic says why", r.formats.topic))
 	}
-	return source, report, err
+	return source, result, err
 }
 
 func visitSchemaTopic(ctx context.Context, r *catRequest, of *cat.Selection, history bool, visit cat.Visitor) (*cat.Report, error) {
 	name := r.formats.topic
 	o := cat.Options{Topic: name, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
 	o.IncludeRemoved = history
-	s, report, err := of.Sibling(ctx, o)
+	s, result, err := of.Sibling(ctx, o)
 	if err != nil && o.Volume != "" { // a clone has only the partitions of one broker
 		o.Volume = ""
-		s, report, err = of.Sibling(ctx, o)
+		s, result, err = of.Sibling(ctx, o)
 	}
 	switch {
 	case errors.Is(err, cat.ErrNoTopic) && !history:
 		if err := foreignFormat(ctx, of); err != nil {
-			return report, fmt.Errorf("the store has no topic %s of this cluster; %w", name, err)
+			return result, fmt.Errorf("the store has no topic %s of this cluster; %w", name, err)
 		}
-		return report, fmt.Errorf("the store has no topic %s of this cluster, and so no schemas; enable the backup on the brokers "+
+		return result, fmt.Errorf("the store has no topic %s of this cluster, and so no schemas; enable the backup on the brokers "+
 			"that have it, or name another source with --schema-topic or --schema-registry", name)
 	case err != nil:
-		return report, fmt.Errorf("read the schemas: %w", err)
+		return result, fmt.Errorf("read the schemas: %w", err)
 	}
-	report, err = s.Visit(ctx, visit)
+	result, err = s.Visit(ctx, visit)
 	if err != nil {
-		return report, fmt.Errorf("read the schemas: %w", err)
+		return result, fmt.Errorf("read the schemas: %w", err)
 	}
-	return report, nil
+	return result, nil
 }
 
 // foreignFormat returns an error if the first records of a topic seem to need another kind of registry,
@@ -170,8 +170,8 @@ func foreignFormat(ctx context.Context, s *cat.Selection) error {
 	defer cancel()
 	s.Options.Count = 100
 	s.Options.Decoder = schemas.NewDecoder(schemas.NewTopic(schemas.DefaultTopic, ""), s.Options.Topic)
-	report, _ := s.Write(ctx, io.Discard) // the caller fails in any case
-	for _, one := range report.Partitions {
+	result, _ := s.Write(ctx, io.Discard) // the caller fails in any case
+	for _, one := range result.Partitions {
 		if format, ok := errors.AsType[schemas.ForeignFormatError](one.Undecoded.Reason); ok {
 			return fmt.Errorf("in %s, %w", one.Name, format)
 		}

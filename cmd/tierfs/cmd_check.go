@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
@@ -21,9 +20,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 )
-
-// findingsPerKind is how many findings of each kind are printed without --all.
-const findingsPerKind = 3
 
 // checkOptions are the flags of `tierfs check` that are not part of the request.
 type checkOptions struct {
@@ -139,7 +135,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 	if !show.all && !show.json {
 		what.Each = findingsPerKind
 	}
-	bar := p.progress("checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := newBar(p.stderr, "checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	printEither := func(line admin.Line, text string) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		if show.json {
@@ -148,7 +144,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		}
 		fmt.Fprintln(p.stdout, text)
 	}
-	report, restart := withoutRepeats(func(f admin.Finding) {
+	found, restart := withoutRepeats(func(f admin.Finding) {
 		f.Problem = p.advice.Complete(f.Problem)
 		f.Remedy = p.advice.Complete(f.Remedy)
 		printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
@@ -162,7 +158,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 			p.adviseFor(ctx, client)
 			return p.checkMountedFlags(ctx, flags, client)
 		},
-		Report:   report,
+		Report:   found,
 		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
 	}
 	if show.repair {
@@ -179,7 +175,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 	if show.json {
 		printLine(p.stdout, admin.Line{Checked: &result})
 	} else {
-		printChecked(p.advice.Writer(p.stdout), result, show)
+		printChecked(p.advice.Writer(p.stdout), result, show.all, show.repair)
 	}
 	if result.Findings > 0 {
 		return errFound
@@ -190,37 +186,6 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 // printLine prints one JSON value on a line.
 func printLine(w io.Writer, l admin.Line) {
 	_ = json.NewEncoder(w).Encode(l) // an error means that stdout is closed
-}
-
-// printChecked prints a summary for each kind of finding, advice on repairs, and the totals, which
-// are always the last line. With --all, it prints only the totals.
-func printChecked(w io.Writer, r admin.CheckResult, show checkOptions) {
-	repairable := false
-	for _, g := range r.Groups {
-		if !show.all && g.Findings > findingsPerKind {
-			fmt.Fprintf(w, "%s (--all lists them)\n", groupSummary(g))
-		}
-		repairable = repairable || check.Repairable(check.Kind(g.Kind))
-	}
-	if repairable && !show.all && !show.repair {
-		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`")
-	}
-	fmt.Fprintf(w, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
-		english.Plural(int(r.Records), "uploaded segment", ""),
-		english.Plural(int(r.Objects), "object", ""), english.Plural(int(r.Findings), "finding", ""))
-}
-
-// groupSummary describes the findings of one kind. The group's problem has a plural verb, so it
-// is left out for a single file, whose first findings have been printed anyway.
-func groupSummary(g admin.FindingGroup) string {
-	if g.Files == 1 {
-		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
-	}
-	if check.Kind(g.Kind).IsOfPartition() {
-		return fmt.Sprintf("%s %s: %s", human.Quantity(g.Files, "partition"), g.Problem, g.Cause)
-	}
-	return fmt.Sprintf("%s in %s %s: %s",
-		human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkMountedFlags handles the setting flags of a command that the daemon carries out with the

@@ -130,16 +130,6 @@ func TestDrillOfAMount(t *testing.T) {
 	agrees(1, "offsets 40 to 79 are missing")
 }
 
-func TestDrillPrintsTheRecoveryPoint(t *testing.T) {
-	point := &drill.RecoveryPoint{Notes: []string{"out-0 holds it back"}}
-	point.Captured = time.Unix(1e9, 0)
-	var out strings.Builder
-	printDrilledCluster(&out, drill.Cluster{RecoveryPoint: point})
-	if got := out.String(); !strings.Contains(got, "from the recovery point of") || !strings.Contains(got, "(2001-09-09T01:46:40Z)\nnote: out-0 holds it back\n") {
-		t.Errorf("got:\n%s", got)
-	}
-}
-
 func TestDrillOfNoStore(t *testing.T) {
 	empty := t.TempDir()
 	wantDrill(t, "--from fs:"+empty, 1, "has no volume under the prefix")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/cmd/tierfs/doctor"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/human"
 )
 
 func doctorCommand(p *program) *cobra.Command {
@@ -51,10 +50,10 @@ cluster's state from Kafka once. The exit status is 1 if there is an ERROR.`,
 // not be loaded, c is nil and settingsErr is the error.
 func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr error, bundle string) error {
 	found := doctor.Diagnose(ctx, c, settingsErr, p.runDir)
-	var report bytes.Buffer
-	printDiagnoses(io.MultiWriter(&report, p.advice.Writer(p.stdout)), found)
+	var text bytes.Buffer
+	printDiagnoses(io.MultiWriter(&text, p.advice.Writer(p.stdout)), found)
 	if bundle != "" {
-		b := doctor.Bundle{Settings: c, RunDir: p.runDir, Report: report.Bytes(), Version: versionText}
+		b := doctor.Bundle{Settings: c, RunDir: p.runDir, Report: text.Bytes(), Version: versionText}
 		if err := b.Write(ctx, bundle); err != nil {
 			return err
 		}
@@ -64,29 +63,6 @@ func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr erro
 		return errFound
 	}
 	return nil
-}
-
-func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
-	out := textBlock{w: w}
-	var errs, warnings int64
-	for _, d := range found {
-		switch {
-		case d.NotChecked:
-			out.line("", "not checked", d.Finding)
-			continue
-		case d.Fix == "":
-			out.line("", "OK", d.Finding)
-			continue
-		case d.Warning:
-			warnings++
-			out.line("", "WARNING", d.Finding)
-		default:
-			errs++
-			out.line("", "ERROR", d.Finding)
-		}
-		out.line("", "what to do", d.Fix)
-	}
-	fmt.Fprintf(w, "\nfound %s and %s\n", human.Quantity(errs, "error"), human.Quantity(warnings, "warning"))
 }
 
 // versionText returns the output of `tierfs version`.

@@ -10,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/health"
 )
 
@@ -53,7 +52,7 @@ With --dry-run, predicted failures do not change the exit status.`
 
 func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) error {
 	o.Topic = o.topics.Encode()
-	bar := p.progress("evicting")
+	bar := newBar(p.stderr, "evicting")
 	step := func(s admin.EvictStep) {
 		if s.Why != "" {
 			_ = bar.Clear() // an error means that the terminal is gone
@@ -70,65 +69,10 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) er
 	if err == nil && result.ManifestsPending {
 		p.warn("the manifests could not be written, so cat, topics, attach and restore may not find new partitions yet; the daemon keeps retrying")
 	}
-	report := evictReport{DryRun: o.dryRun, EvictResult: result, Stayed: []explained{}}
-	for _, s := range result.Stayed {
-		report.Stayed = append(report.Stayed, explained{s, health.ExplainReason(s.Reason)})
-	}
+	explained := explainEviction(result, o.dryRun)
 	if o.json {
-		return errors.Join(err, printJSON(p.stdout, report))
+		return errors.Join(err, printJSON(p.stdout, explained))
 	}
-	p.printEvicted(report)
+	printEvicted(p.stdout, explained)
 	return err
-}
-
-// evictReport is what `tierfs evict --json` prints.
-type evictReport struct {
-	DryRun bool `json:"dry_run"`
-	admin.EvictResult
-	Stayed []explained `json:"stayed"`
-}
-
-type explained struct {
-	admin.Stayed
-	Explanation string `json:"explanation"`
-}
-
-func (p *program) printEvicted(r evictReport) {
-	uploaded := "uploaded"
-	shared := "shared"
-	evicted := "evicted"
-	repaired := "repaired"
-	stayed := "stayed"
-	if r.DryRun {
-		uploaded = "would upload"
-		shared = "would share"
-		evicted = "would evict"
-		repaired = "would repair"
-		stayed = "would stay"
-	}
-	if r.DryRun && r.Uploaded > 0 {
-		uploaded += " at most" // another replica may have uploaded them
-	}
-	if r.Repaired > 0 {
-		fmt.Fprintf(p.stdout, "%s %s (replaced by the intact objects)\n", repaired, human.Segments(r.Repaired, r.RepairedBytes))
-	}
-	fmt.Fprintf(p.stdout, "%s %s%s\n", uploaded, human.Segments(r.Uploaded, r.UploadedBytes),
-		already("in the store", r.UploadedBefore, r.UploadedBeforeBytes))
-	if r.Shared > 0 {
-		fmt.Fprintf(p.stdout, "%s %s (uploaded by other replicas)\n", shared, human.Segments(r.Shared, r.SharedBytes))
-	}
-	fmt.Fprintf(p.stdout, "%s %s%s\n", evicted, human.Segments(r.Evicted, r.EvictedBytes),
-		already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
-	for _, s := range r.Stayed {
-		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), health.ReasonLabel(s.Reason), s.Explanation)
-	}
-}
-
-// already describes the segments that were done before the command began. It returns "" if there
-// were none.
-func already(done string, n, bytes int64) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" (%s already %s)", human.Segments(n, bytes), done)
 }

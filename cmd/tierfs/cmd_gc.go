@@ -2,23 +2,18 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/share"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -119,7 +114,7 @@ func (r *gcRequest) setVolume(args []string) error {
 
 // showSteps makes the options show a progress bar, and returns it.
 func (r *gcRequest) showSteps(o *gc.Options) *progressbar.ProgressBar {
-	bar := r.p.progress("reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := newBar(r.p.stderr, "reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
 		showProgress(bar, done, max(total, done+1))
@@ -136,27 +131,7 @@ func (r *gcRequest) list(ctx context.Context, o gc.Options, location string) err
 	if len(volumes) == 0 {
 		return catalog.NoVolumesError(location, o.Prefix)
 	}
-	fmt.Fprintf(r.p.stdout, "store: %s\n", location)
-	table := tabwriter.NewWriter(r.p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE\tPINS\tCLONE")
-	for _, v := range volumes {
-		pins, clone := human.Size(v.Pinned), "no"
-		if v.State == gc.InUse {
-			pins = "-"
-		}
-		if v.Clone {
-			clone = "yes"
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", v.Name, cmp.Or(v.Node, "-"), ago(v.Seen), v.Segments, human.Size(v.Bytes), v.State, pins, clone)
-	}
-	err = table.Flush()
-	for _, v := range volumes {
-		if v.Earlier {
-			command := r.p.advice.Complete("`tierfs gc --from STORE --earlier " + v.Name + "`")
-			fmt.Fprintf(r.p.stdout, "An earlier disk has left objects under the name %s, and pins %s: %s shows them.\n", v.Name, human.Size(v.PinnedEarlier), command)
-		}
-	}
-	return err
+	return printGCList(r.p.stdout, location, volumes, r.p.advice)
 }
 
 // remove shows the objects of the volume, and deletes them if the request has --yes.
@@ -164,7 +139,7 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 	bar := r.showSteps(&o)
 	stopCountdown := func() {}
 	o.Waiting = func(uploads int, until time.Time) {
-		r.printWaiting(uploads, until)
+		printGCWaiting(r.p.stderr, uploads, until)
 		stopCountdown = startCountdown(r.p.stderr, isTerminal(r.p.stderr), until)
 	}
 	showStep := o.Progress
@@ -193,69 +168,6 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 	return nil
 }
 
-// printWaiting explains the waits before the deletion of shared uploads.
-func (r *gcRequest) printWaiting(uploads int, until time.Time) {
-	what := human.Quantity(int64(uploads), "shared segment")
-	if uploads == 0 {
-		what = "the remains of some shared segments"
-	}
-	fmt.Fprintf(r.p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
-		"gc waits twice for %.0f minutes, until about %s.\nInterrupting gc does not "+
-		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
-		what, share.DefaultWait.Minutes(), human.Time(until))
-}
-
-// maxForeignKeys is how many keys of foreign objects a plan shows.
-const maxForeignKeys = 5
-
-func printGCPlan(w io.Writer, plan *gc.Plan) {
-	fmt.Fprintf(w, "%s; %s\n", plan.Summary(), plan.State)
-	printGCVolumes(w, plan)
-	printLost(w, plan)
-	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
-		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
-	}
-	if len(plan.KeptTails) > 0 {
-		fmt.Fprintln(w, "kept: the backup, because it has the only copy of these records of other volumes' partitions:")
-	}
-	for _, r := range plan.KeptTails {
-		fmt.Fprintf(w, "  %s%s, needed by volume %s\n", r.Range, topicIDSuffix(r.TopicID), r.Replica.Name)
-	}
-	if n := len(plan.Foreign); n > 0 {
-		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", human.Quantity(int64(n), "object"))
-		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
-			fmt.Fprintf(w, "  %q\n", key)
-		}
-	}
-}
-
-// printLost prints the records that the deletion takes from the logs, and then those that it takes
-// only from the history.
-func printLost(w io.Writer, plan *gc.Plan) {
-	current := slices.DeleteFunc(slices.Clone(plan.Lost), func(r catalog.Range) bool { return r.Removed })
-	removed := slices.DeleteFunc(slices.Clone(plan.Lost), func(r catalog.Range) bool { return !r.Removed })
-	switch {
-	case len(current) == 0:
-		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
-	case plan.Cluster != "":
-		printLostTopics(w, current, plan)
-	default:
-		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
-		for _, r := range current {
-			fmt.Fprintf(w, "  %s%s%s\n", r, topicIDSuffix(r.TopicID), when(plan.DeletedTopics[r.TopicID], ", of a deleted topic"))
-		}
-	}
-	printByTopic(w, "history: Kafka has already removed older records of these topics, and gc deletes what could undo that:", partitionsOf(removed))
-}
-
-// topicIDSuffix tells apart the topics that have had the same name.
-func topicIDSuffix(id string) string {
-	if id == "" {
-		return ""
-	}
-	return " (topic id " + id + ")"
-}
-
 // confirmGone asks the operator to confirm that the volume's disk is permanently gone, which the
 // store cannot tell. It does not ask after --volume-is-gone or --cluster-is-gone.
 func (r *gcRequest) confirmGone() error {
@@ -274,6 +186,21 @@ func (r *gcRequest) confirmGone() error {
 	if strings.TrimSpace(line) != answer {
 		return human.Usage(fmt.Errorf("the %s's %s was not typed, so nothing was deleted; if "+
 			"its %s are permanently gone, add --%[1]s-is-gone %[4]s", kind, id, hardware, answer))
+	}
+	return nil
+}
+
+// checkCluster rejects the arguments and flags that do not go with --cluster.
+func (r *gcRequest) checkCluster(args []string) error {
+	switch {
+	case r.Cluster == "":
+		return errors.New("--cluster ID is missing or empty; `tierfs status --from STORE` shows the cluster ids")
+	case len(args) > 0 || r.Earlier:
+		return errors.New("--cluster selects all volumes of a cluster, and cannot be used with VOLUME or --earlier")
+	case r.gone != "":
+		return errors.New("--volume-is-gone confirms only one volume; with --cluster, use --cluster-is-gone")
+	case r.clusterGone != "" && r.clusterGone != r.Cluster:
+		return fmt.Errorf("--cluster-is-gone names %s, but the cluster is %s; if that cluster is permanently gone, use --cluster-is-gone %[2]s", r.clusterGone, r.Cluster)
 	}
 	return nil
 }

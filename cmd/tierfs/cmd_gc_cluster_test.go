@@ -1,14 +1,11 @@
 package main
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
 func TestGCCluster(t *testing.T) {
@@ -41,26 +38,6 @@ func TestGCCluster(t *testing.T) {
 		}
 		if exitStatus(err) != tc.status || !strings.Contains(out, tc.says) || hasVolume(t, store, "kafka-1") == strings.Contains(tc.says, "is deleted") {
 			t.Errorf("gc %s: exit status %d, %s", tc.args, exitStatus(err), out)
-		}
-	}
-}
-
-func TestGCSeparatesWhatIsLost(t *testing.T) {
-	plan := &gc.Plan{
-		Lost:     []catalog.Range{{Partition: "a-0", To: 9, Removed: true}, {Partition: "a-0", From: 10, To: 19}, {Partition: "b-0", To: 5}, {Partition: "c-0", To: 5}},
-		Attached: map[gc.Partition]uint64{{Name: "a-0"}: 20, {Name: "c-0"}: 5},
-	}
-	plan.Lost = append(plan.Lost, catalog.Range{Partition: "d-0", TopicID: "old"})
-	plan.DeletedTopics = map[string]bool{"old": true}
-	for cluster, want := range map[string]string{
-		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\n  c-0: .*\n  d-0: .*, of a deleted topic\nhistory: .*\n  a: 1 partition\n$`,
-		"C": `^attached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nDELETED.*\n  d .*\nhistory: .*\n  a: 1 partition\n$`,
-	} {
-		var out strings.Builder
-		plan.Cluster = cluster
-		printLost(&out, plan)
-		if !regexp.MustCompile(want).MatchString(out.String()) {
-			t.Errorf("got\n%s", &out)
 		}
 	}
 }

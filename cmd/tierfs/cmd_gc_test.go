@@ -6,15 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/share"
-	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/dirstore"
-	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -167,51 +164,5 @@ func TestFromDisagrees(t *testing.T) {
 	}
 	if _, err := runHere(t, nil, "gc", "--from", "ftp://x"); err == nil || !strings.Contains(err.Error(), "--from") || strings.Contains(err.Error(), "--store") {
 		t.Errorf("a wrong URL: %v", err)
-	}
-}
-
-// The message of a wait says how long the deletion takes, and that an interruption does not undo it.
-func TestGCWaiting(t *testing.T) {
-	var out strings.Builder
-	(&gcRequest{p: &program{stderr: &out}}).printWaiting(1, time.Time{})
-	for _, words := range []string{"1 shared segment.", "twice for 10 minutes", "does not undo"} {
-		if !strings.Contains(out.String(), words) {
-			t.Errorf("%q is not in %s", words, &out)
-		}
-	}
-}
-
-// A countdown takes one line of a terminal, and few lines of a log.
-func TestCountdown(t *testing.T) {
-	const erase = "\r\x1b[K"
-	for _, tc := range []struct {
-		terminal      bool
-		wait, stopped time.Duration
-		want          string
-	}{
-		{true, 2 * time.Second, 2500 * time.Millisecond,
-			erase + "waiting: about 2s left" + erase + "waiting: about 1s left" + erase + "the wait is nearly over" + erase},
-		{false, 20 * time.Minute, 6 * time.Minute,
-			progressPrefix + "waiting: about 20m0s left\n" + progressPrefix + "waiting: about 15m0s left\n"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var out strings.Builder
-			stop := startCountdown(&out, tc.terminal, time.Now().Add(tc.wait))
-			time.Sleep(tc.stopped)
-			stop()
-			stop()
-			if out.String() != tc.want {
-				t.Errorf("got %q, want %q", &out, tc.want)
-			}
-		})
-	}
-}
-
-// Several topics can have had one name, so a plan shows their ids.
-func TestGCShowsTopicIDs(t *testing.T) {
-	var out strings.Builder
-	printGCPlan(&out, &gc.Plan{Lost: []catalog.Range{{Partition: "t-0", TopicID: "A", To: 9}, {Partition: "u-0", To: 4}}})
-	if want := "  t-0: offsets 0 to 9 (topic id A)\n  u-0: offsets 0 to 4\n"; !strings.HasSuffix(out.String(), want) {
-		t.Errorf("got %s", &out)
 	}
 }

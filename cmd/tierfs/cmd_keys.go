@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -202,22 +200,5 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 	if i := slices.IndexFunc(keys, func(k keystore.Info) bool { return k.Error != "" }); i >= 0 && err == nil {
 		return fmt.Errorf("%w: cannot open the store key %s: %s", codec.ErrKey, keys[i].Name, keys[i].Error)
 	}
-	return err
-}
-
-func printKeys(w io.Writer, keys []keystore.Info, done string) error {
-	var b strings.Builder
-	for _, k := range keys {
-		if k.Error != "" {
-			fmt.Fprintf(&b, "%s  unreadable: %s\n", k.Name, k.Error)
-			continue
-		}
-		fmt.Fprintf(&b, "%s  %s%s, created %s\n", k.Name, strings.ReplaceAll(k.State, "decrypt_only", "readable (this identity is not a writer)"),
-			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
-		for _, r := range k.Recipients {
-			fmt.Fprintf(&b, "  recipient %s%s\n", r, when(slices.Contains(k.Writers, r), " (writer)"))
-		}
-	}
-	_, err := io.WriteString(w, b.String()+when(done != "", done+"\n"))
 	return err
 }

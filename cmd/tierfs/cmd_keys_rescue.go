@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/human"
 )
 
 func keysRescueCommand(p *program) *cobra.Command {
@@ -38,17 +36,4 @@ lose the ability to encrypt, so their mounts stop uploading. The output lists th
   tierfs keys rescue /var/lib/kafka`
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
-}
-
-// rescueAdvice describes the result of a rescue, and the next steps.
-func rescueAdvice(r admin.RescuedKeys) string {
-	text := fmt.Sprintf("rewrote %s; the identity of %s opens the store keys\n", human.Quantity(int64(r.Keys), "key"), r.Recipients)
-	if len(r.FormerWriters) > 0 {
-		text += "these recipients can now only decrypt, because the daemon has never read their identities: " + strings.Join(r.FormerWriters, " ") + "\n"
-	}
-	text += "copy the identity to the other brokers, run `tierfs reload` there, and keep a copy on another machine\n"
-	if len(r.LostWriters) > 0 {
-		text += "then run `tierfs keys remove " + strings.Join(r.LostWriters, " ") + " --from STORE`; until then, `tierfs keys add` and `tierfs keys rotate` refuse to run\n"
-	}
-	return text
 }

@@ -3,18 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
-	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/metrics/health"
 )
 
 func lsCommand(p *program) *cobra.Command {
@@ -64,42 +58,4 @@ func (p *program) ls(ctx context.Context, path string, asJSON bool) error {
 		return printJSON(p.stdout, list.Partitions)
 	}
 	return printPartitions(p.stdout, list.Partitions)
-}
-
-func printPartitions(w io.Writer, list []admin.TopicPartition) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "PARTITION\tTOPIC\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG")
-	var segments, local, remote int64
-	for _, t := range list {
-		size := t.LocalLogBytes
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(size), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
-		segments += t.Segments
-		local += size
-		remote += t.RemoteBytes
-	}
-	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"),
-		human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
-	return table.Flush()
-}
-
-// printSegments lists the segments of a partition with their offsets, sizes and states, and how
-// long each stays local.
-func printSegments(w io.Writer, list []admin.Segment) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	unverified := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Anomaly != "" })
-	compressed := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Stored > 0 && s.Stored < s.Size })
-	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\t"+when(compressed, "STORED\t")+"LOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(unverified, "\tUNVERIFIED BECAUSE"))
-	for _, s := range list {
-		end, stored := "-", "-"
-		if s.Stored > 0 {
-			stored = human.Size(s.Stored)
-		}
-		if s.End != nil {
-			end = strconv.FormatUint(*s.End, 10)
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
-			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until),
-			health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Anomaly))
-	}
-	return table.Flush()
 }

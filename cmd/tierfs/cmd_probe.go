@@ -2,9 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -38,7 +35,7 @@ The exit status is 1 if an operation fails. docs/reference/stores.md lists the r
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return storeconn.Probe(ctx, c, p.printProbe)
+			return storeconn.Probe(ctx, c, func(r storeconn.ProbeResult) error { return printProbe(p.stdout, r) })
 		})
 	}
 	return cmd
@@ -62,27 +59,4 @@ func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.C
 		err = storeconn.CheckFstab(c)
 	}
 	return c, err
-}
-
-func (p *program) printProbe(report storeconn.ProbeResult) error {
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintf(table, "store\t%s\n", report.Location)
-	if report.Server != nil {
-		fmt.Fprintf(table, "server\t%s\n", report.Server)
-	}
-	for _, s := range report.Steps {
-		fmt.Fprintf(table, "%s\t%s\n", s.Name, s.Took.Round(10*time.Microsecond))
-	}
-	if report.Err == nil {
-		f := report.Features
-		fmt.Fprintf(table, "enforces checksums\t%s\nreturns checksums\t%s\nconditional writes\t%s\nobject metadata\t%s\n",
-			yes(f.EnforcesChecksum), yes(f.ReturnsChecksum), yes(f.ConditionalPut), yes(f.Metadata))
-	}
-	for _, w := range report.Warnings {
-		fmt.Fprintf(table, "warning\t%s\n", w)
-	}
-	for _, what := range report.NotChecked {
-		fmt.Fprintf(table, "not checked\t%s\n", what)
-	}
-	return table.Flush()
 }

@@ -5,11 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
-	"text/tabwriter"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
@@ -88,7 +84,7 @@ func realignCommand(p *program) *cobra.Command {
 }
 
 func (p *program) realign(ctx context.Context, r realignRequest) error {
-	bar := p.progress("comparing partitions", progressbar.OptionShowBytes(false))
+	bar := newBar(p.stderr, "comparing partitions", progressbar.OptionShowBytes(false))
 	r.Progress = func(done, total int64) { showProgress(bar, done, total) }
 	var printing sync.Mutex
 	r.Step = func(text string) {
@@ -100,81 +96,24 @@ func (p *program) realign(ctx context.Context, r realignRequest) error {
 	if r.yes {
 		do = realign.Run
 	}
-	report, err := do(ctx, r.Options)
+	result, err := do(ctx, r.Options)
 	_ = bar.Clear() // an error means that the terminal is gone
-	if report == nil {
+	if result == nil {
 		return err
 	}
 	var leftOut error
-	for _, d := range report.Partitions {
+	for _, d := range result.Partitions {
 		d.LeftOut = p.advice.Complete(d.LeftOut)
 		d.LeaderDiffers = p.advice.Complete(d.LeaderDiffers)
 		if r.yes && !d.Realigned {
 			leftOut = errFound
 		}
 	}
-	if n := len(report.Uncompared); n > 0 {
-		p.warn(fmt.Sprintf("%s (%s%s) could not be fully compared, because a replica has no manifest",
-			quantity(n, "partition"), strings.Join(report.Uncompared[:min(n, 3)], ", "), when(n > 3, ", …")))
+	if len(result.Uncompared) > 0 {
+		p.warn(uncomparedText(result.Uncompared))
 	}
 	if r.json {
-		return cmp.Or(err, printJSON(p.stdout, report), leftOut)
+		return cmp.Or(err, printJSON(p.stdout, result), leftOut)
 	}
-	return cmp.Or(err, p.printRealignment(report, r.yes), leftOut)
-}
-
-func (p *program) printRealignment(r *realign.Report, executed bool) error {
-	w := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	for _, in := range r.Unfinished {
-		fmt.Fprintf(w, "%s is unfinished; --yes for its topic restores its replicas %v.\n", printable(in.Name()), in.Replicas)
-	}
-	if len(r.Partitions) == 0 {
-		fmt.Fprintf(w, "No %spartition has diverged.\n", when(len(r.Unfinished)+len(r.Uncompared) > 0, "compared "))
-		return w.Flush()
-	}
-	fmt.Fprintln(w, "PARTITION\tWASTED\tPER MONTH\tKEEP\tREPLACE\tACTION")
-	var wasted, freed int64
-	costs := map[string]float64{}
-	for _, d := range r.Partitions {
-		cost := "-"
-		if d.WastedMonth > 0 {
-			cost = fmt.Sprintf("%.2f %s", d.WastedMonth, printable(d.Currency))
-			costs[d.Currency] += d.WastedMonth
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\n", printable(d.Name()), human.Size(d.WastedBytes), cost,
-			d.Leader, strings.Trim(fmt.Sprint(d.Replace), "[]"), realignAction(d, executed))
-		wasted += d.WastedBytes
-		if d.Realigned || (!executed && d.LeftOut == "") {
-			freed += d.WastedBytes
-		}
-	}
-	for _, d := range r.Partitions {
-		if d.LeaderDiffers != "" && d.LeftOut == "" && !executed {
-			fmt.Fprintf(w, "\n%s: %s\n", printable(d.Name()), printable(d.LeaderDiffers))
-		}
-	}
-	fmt.Fprintf(w, "\nExtra copies: %s in %s", human.Size(wasted), quantity(len(r.Partitions), "partition"))
-	for _, currency := range slices.Sorted(maps.Keys(costs)) {
-		fmt.Fprintf(w, ", %.2f %s per month", costs[currency], printable(currency))
-	}
-	if executed {
-		fmt.Fprintf(w, ".\nThe store frees %s when the old objects expire.\n", human.Size(freed))
-	} else {
-		fmt.Fprintf(w, ".\nNothing was changed.%s\n", when(freed > 0, " Add --yes to free "+human.Size(freed)+"."))
-	}
-	return w.Flush()
-}
-
-func realignAction(d *realign.Diverged, executed bool) string {
-	switch {
-	case d.Realigned:
-		return "realigned"
-	case d.LeftOut != "":
-		return "left out: " + printable(d.LeftOut)
-	case executed:
-		return "not finished; run the command again"
-	case d.Spare != nil:
-		return fmt.Sprintf("replace, with a temporary replica on broker %d", *d.Spare)
-	}
-	return fmt.Sprintf("replace without a spare broker: only %d replicas stay in sync meanwhile", len(d.Replicas)-1)
+	return cmp.Or(err, printRealignment(p.stdout, result, r.yes), leftOut)
 }

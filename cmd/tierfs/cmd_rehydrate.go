@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
@@ -16,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/metrics/health"
 )
 
 func rehydrateCommand(p *program) *cobra.Command {
@@ -66,26 +64,26 @@ this includes topics that are created later. --off requires MOUNTPOINT.`
 }
 
 func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.RehydrateRequest, asJSON bool) error {
-	bar := p.progress("rehydrating")
+	bar := newBar(p.stderr, "rehydrating")
 	result, err := acrossTakeovers(p, bar, func() (admin.RehydrateResult, error) {
-		report, stop := p.showRehydration(bar)
+		update, stop := p.showRehydration(bar)
 		defer stop()
 
 		request := what
 		what.Resumed = true
-		return c.Rehydrate(ctx, request, report)
+		return c.Rehydrate(ctx, request, update)
 	})
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: rehydrated segments stay local%s; run the command again to continue",
-				when(what.Off, ", and tiering stays off where the command has already turned it off"))
+				when2(what.Off, ", and tiering stays off where the command has already turned it off"))
 		}
 		return err
 	}
 	if asJSON {
 		err = printJSON(p.stdout, result)
 	} else {
-		err = p.printRehydrated(result, what.Off)
+		err = printRehydrated(p.stdout, result, what.Off)
 	}
 	if filter := config.DecodeTopicFilter(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
 		err = errors.Join(err, ctl.CheckTopics(ctx, filter, p.warn, c))
@@ -103,33 +101,13 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check --deep` has the details", human.Quantity(failed, "segment")))
 }
 
-func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error {
-	fmt.Fprintf(p.stdout, "rehydrated %s\n", human.Segments(result.Segments, result.Bytes))
-	if off {
-		fmt.Fprintf(p.stdout, "tiering is off for %s; the objects of %s will be deleted after retention.delete_grace\n",
-			human.Quantity(result.Partitions, "partition"), human.Quantity(result.Deleted, "segment"))
-	}
-	if result.AllTopics {
-		fmt.Fprintln(p.stdout, "topics that are created later are not tiered either, until you unmount; an unmount deletes the volume's objects at once")
-	}
-	if len(result.Stayed) == 0 {
-		return nil
-	}
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "STILL REMOTE BECAUSE\tSEGMENTS\tSIZE")
-	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", health.ReasonLabel(s.Reason), s.Segments, human.Size(s.Bytes))
-	}
-	return table.Flush()
-}
-
 // stallNoticeInterval is how long rehydrate waits without progress before it says what it waits
 // for, and the time between two such notices.
 const stallNoticeInterval = 15 * time.Second
 
 // showRehydration shows the reported progress, and prints a notice when there is none. The caller
 // calls stop after the last report.
-func (p *program) showRehydration(bar *progressbar.ProgressBar) (report func(admin.Progress), stop func()) {
+func (p *program) showRehydration(bar *progressbar.ProgressBar) (update func(admin.Progress), stop func()) {
 	reports := make(chan admin.Progress)
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -30,13 +30,13 @@ func TestRehydrateSaysWhatItWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		p := &program{stderr: &out}
-		report, stop := p.showRehydration((&program{stderr: io.Discard}).progress("test"))
+		update, stop := p.showRehydration(newBar(io.Discard, "test"))
 		time.Sleep(16 * time.Second)
 		for _, done := range []int64{0, 1, 2, 3, 0, 3} { // the last two are a retry, which is no progress
-			report(admin.Progress{Done: done, Total: 9})
+			update(admin.Progress{Done: done, Total: 9})
 			time.Sleep(11 * time.Second)
 		}
-		report(admin.Progress{Done: 9, Total: 9})
+		update(admin.Progress{Done: 9, Total: 9})
 		time.Sleep(time.Minute)
 		stop()
 		const store = "waiting for data from the store; `tierfs status` has the details\n"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,34 +81,4 @@ func (p *program) restartDaemon(ctx context.Context, c *admin.Client, result *ad
 	result.Applied = append(result.Applied, result.AtUpgrade...)
 	result.AtUpgrade = nil
 	return nil
-}
-
-func printReloaded(w io.Writer, result admin.Reloaded) error {
-	text := ""
-	for _, of := range []struct {
-		when string
-		list []admin.ChangedSetting
-	}{
-		{"changed", result.Applied},
-		{"changes with `tierfs reload --restart`", result.AtUpgrade},
-		{"changes with the next mount", result.AtMount},
-	} {
-		for _, s := range of.list {
-			text += fmt.Sprintf("%s: %s\n", of.when, s)
-		}
-	}
-	for _, line := range result.KeyChanges {
-		text += "changed: " + line + "\n"
-	}
-	if result.Failed != "" {
-		text += "not changed: " + result.Failed + "\n"
-	}
-	if result.KeyError != "" {
-		text += "error: " + result.KeyError + "\n"
-	}
-	if text == "" {
-		text = "reloaded the settings; nothing has changed\n"
-	}
-	_, err := io.WriteString(w, text)
-	return err
 }

@@ -148,7 +148,11 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 		printNotes(out, notes...)
 		printed = len(notes)
 	}
-	bar := r.p.progress(orElse(when(r.DryRun, "reading"), "restoring"), progressbar.OptionShowBytes(false))
+	step := "restoring"
+	if r.DryRun {
+		step = "reading"
+	}
+	bar := newBar(r.p.stderr, step, progressbar.OptionShowBytes(false))
 	r.Progress = func(done, total int64) { showProgress(bar, done, total) }
 	r.Prepared = func(result restore.Result) {
 		_ = bar.Clear() // an error means that the terminal is gone
@@ -160,7 +164,7 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 	restored, err := r.Run(ctx, c)
 	err = errors.Join(err, bar.Exit())
 	if restored.Finished {
-		r.printRestored(out, restored, c.Encryption, err == nil || errors.Is(err, restore.ErrNoOffsets))
+		printRestored(out, &r.Restore, restored, c.Encryption, err == nil || errors.Is(err, restore.ErrNoOffsets))
 	} else {
 		for _, f := range catalog.Losses(restored.Findings) {
 			printNotes(out, f.String())

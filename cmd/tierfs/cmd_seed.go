@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
@@ -88,7 +85,7 @@ func checkSelection(what ctl.SeedSelection) error {
 }
 
 func (p *program) seed(ctx context.Context, point string, what ctl.SeedSelection) error {
-	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
+	bar := newBar(p.stderr, "seeding", progressbar.OptionShowBytes(false))
 	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	err = errors.Join(err, bar.Exit())
 	if len(result.Partitions)+len(result.Present) > 0 {
@@ -102,49 +99,4 @@ func (p *program) seed(ctx context.Context, point string, what ctl.SeedSelection
 		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")
 	}
 	return err
-}
-
-// printSeeded prints the outcome for each partition. It returns an error if any partition was
-// refused.
-func printSeeded(w io.Writer, result admin.SeedResult, dryRun bool) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
-	refused := 0
-	for _, one := range result.Partitions {
-		if one.Refused != "" {
-			refused++
-			continue
-		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n",
-			one.Partition, one.Segments, human.Size(one.Bytes), one.Next, one.Volume)
-	}
-	if refused < len(result.Partitions) {
-		if err := table.Flush(); err != nil {
-			return err
-		}
-	}
-	for _, one := range result.Partitions {
-		for note := range strings.Lines(one.Notes) {
-			fmt.Fprintf(w, "note: %s: %s", one.Partition, note)
-		}
-		if one.Refused != "" {
-			fmt.Fprintf(w, "not seeded: %s: %s\n", one.Partition, one.Refused)
-		}
-	}
-	if len(result.Present) > 0 {
-		fmt.Fprintln(w, "already on the broker: "+strings.Join(result.Present, ", "))
-	}
-	switch seeded := int64(len(result.Partitions) - refused); {
-	case seeded == 0:
-	case dryRun:
-		fmt.Fprintf(w, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
-	default:
-		fmt.Fprintf(w, "seeded %s\n", human.Quantity(seeded, "partition"))
-		fmt.Fprintln(w, "next: run `kafka-reassign-partitions.sh --bootstrap-server HOST:PORT --execute --reassignment-json-file FILE` with the plan; "+
-			"if the broker restarts before that, the seeded partitions are removed")
-	}
-	if refused > 0 {
-		return fmt.Errorf("%d of %s cannot be seeded", refused, human.Quantity(int64(len(result.Partitions)), "partition"))
-	}
-	return nil
 }

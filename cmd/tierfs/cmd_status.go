@@ -3,7 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/tierfs/tierfs/metrics/status"
 
 	"github.com/spf13/cobra"
 
@@ -122,4 +125,9 @@ func (p *program) watch(ctx context.Context, interval time.Duration, show func()
 		case <-ticker.C:
 		}
 	}
+}
+
+// hasErrors reports whether any problem is an error rather than a warning.
+func hasErrors(problems []status.Problem) bool {
+	return slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Severity == status.SeverityError })
 }

@@ -53,15 +53,15 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 	}
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		show := func() error {
-			report, err := overview.Read(ctx, s, c.Store.Prefix)
+			result, err := overview.Read(ctx, s, c.Store.Prefix)
 			if err != nil {
 				return fmt.Errorf("%s: %w", location, err)
 			}
-			if len(report.Clusters) == 0 {
+			if len(result.Clusters) == 0 {
 				return catalog.NoVolumesError(location, c.Store.Prefix)
 			}
-			report.NameStore(p.advice)
-			return p.showClusters(report, location, o)
+			result.NameStore(p.advice)
+			return p.showClusters(result, location, o)
 		}
 		if !o.watch {
 			return show()
@@ -78,7 +78,7 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 			return fmt.Errorf("%s: no volume has the cluster id %q; omit --cluster to show all clusters", location, o.cluster)
 		}
 		if other := r.Cluster(""); other != nil {
-			p.warn(fmt.Sprintf("left out %s with an unknown cluster id; omit --cluster to show all", quantity(len(other.Volumes), "volume")))
+			p.warn(fmt.Sprintf("left out %s with an unknown cluster id; omit --cluster to show all", human.Quantity(int64(len(other.Volumes)), "volume")))
 		}
 		r.Clusters = []overview.Cluster{*selected}
 	}

@@ -61,9 +61,9 @@ func TestClusterStatus(t *testing.T) {
 	}
 	out, err := runHere(t, nil, append([]string{"status", "--json", "--cluster", "D"}, store...)...)
 	must(t, err)
-	var report overview.Report
-	must(t, json.Unmarshal([]byte(out), &report))
-	if len(report.Clusters) != 1 || report.Clusters[0].Totals.Saved != 70<<30 {
+	var read overview.Report
+	must(t, json.Unmarshal([]byte(out), &read))
+	if len(read.Clusters) != 1 || read.Clusters[0].Totals.Saved != 70<<30 {
 		t.Errorf("got %s", out)
 	}
 	for _, flag := range []string{"--cluster=C", "--config=/dev/null", "--store-prefix=p"} {
@@ -83,11 +83,11 @@ func TestStatusOfALostCluster(t *testing.T) {
 		if running {
 			b.Replica("b", 2, 0)
 		}
-		report, err := overview.Read(t.Context(), bucket.Plain(b), catalogtest.Prefix)
+		read, err := overview.Read(t.Context(), bucket.Plain(b), catalogtest.Prefix)
 		must(t, err)
 
 		var out strings.Builder
-		must(t, printClusters(&out, report, "the store", false))
+		must(t, printClusters(&out, read, "the store", false))
 		text := strings.Join(strings.Fields(out.String()), " ")
 		advisesAttach := strings.Contains(text, "tierfs attach --from STORE --cluster C")
 		countsDeadDisks := strings.Contains(text, "unknown used") || strings.Contains(text, "log size")
@@ -108,17 +108,5 @@ func TestClusterStatusEscapesControlCharacters(t *testing.T) {
 	out, err := runHere(t, nil, append([]string{"status"}, store...)...)
 	if err != nil || strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }) || strings.Contains(out, "\nOK") {
 		t.Errorf("%v: %q", err, out)
-	}
-}
-
-func TestDeadBrokersNeedNoSetting(t *testing.T) {
-	c := &overview.Cluster{ID: "C"}
-	for _, v := range []overview.Volume{{Problems: []string{"broker-down"}}, {Health: overview.Silent}, {Health: overview.OK}} {
-		var out strings.Builder
-		c.Volumes = append(c.Volumes, v)
-		printClusterProblems(&out, c, time.Time{})
-		if strings.Contains(out.String(), "kafka.bootstrap_servers") != (v.Health == overview.OK) {
-			t.Errorf("%+v: %s", v, &out)
-		}
 	}
 }

@@ -5,14 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strconv"
 	"strings"
-	"text/tabwriter"
-	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
@@ -99,7 +94,7 @@ docs/backup.md.`,
 }
 
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
-	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := newBar(p.stderr, "reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	progress := func(done, total int64) { showProgress(bar, done, total) }
 	o := inventory.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
 	o.History = what.history
@@ -108,9 +103,9 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	for _, s := range what.keeping {
 		o.BucketBlockers = append(o.BucketBlockers, inventory.Blocker{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
 	}
-	report, err := inventory.List(ctx, o)
+	result, err := inventory.List(ctx, o)
 	if err == nil && what.notChecked != nil {
-		report.NotChecked = human.OneLine(what.notChecked)
+		result.NotChecked = human.OneLine(what.notChecked)
 	}
 	err = errors.Join(err, bar.Clear())
 	switch {
@@ -121,15 +116,15 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	case err != nil:
 		return fmt.Errorf("%s: %w", location, err)
 	case what.json:
-		err = printJSON(p.stdout, report)
+		err = printJSON(p.stdout, result)
 	default:
-		err = printTopicReport(p.advice.Writer(p.stdout), location, report)
+		err = printTopicReport(p.advice.Writer(p.stdout), location, result)
 	}
-	switch n := report.Problems(); {
+	switch n := result.Problems(); {
 	case err != nil:
 		return err
-	case len(report.Topics) == 0 || len(what.topics.Unmatched(report.Names)) > 0:
-		return fmt.Errorf("%s: %s", location, what.whyNoTopics(report))
+	case len(result.Topics) == 0 || len(what.topics.Unmatched(result.Names)) > 0:
+		return fmt.Errorf("%s: %s", location, what.whyNoTopics(result))
 	case n > 0:
 		return fmt.Errorf("%s: %s with unreadable objects or missing records; see docs/reference/restore.md#findings", location, human.Quantity(n, "problem"))
 	}
@@ -139,102 +134,9 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 func (what topicsRequest) whyNoTopics(r *inventory.Report) string {
 	switch unmatched := what.topics.Unmatched(r.Names); {
 	case what.cluster != "" && !slices.Contains(r.Clusters, what.cluster):
-		return fmt.Sprintf("no cluster has the id %q; the store has %s", what.cluster, orElse(strings.Join(r.Clusters, ", "), "no cluster id"))
+		return fmt.Sprintf("no cluster has the id %q; the store has %s", what.cluster, cmp.Or(strings.Join(r.Clusters, ", "), "no cluster id"))
 	case len(r.Names) > 0 && len(unmatched) > 0:
 		return human.WithAdvice(fmt.Sprintf("no topic matches %q", unmatched[0]), config.SuggestPattern(unmatched[0], r.Names)) + "; omit --topic to list all topics"
 	}
 	return "the volumes have no topics; a new topic appears after backup.interval, or without the backup after housekeeping.manifest_upload_interval"
-}
-
-// maxTopicFindings is how many findings of one topic the table's footer shows.
-const maxTopicFindings = 5
-
-func printTopicTable(w io.Writer, topics []inventory.Topic) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tSTORED\tCOST\tOLDEST\tNEWEST\tAGE\tSTATE")
-	for _, t := range topics {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
-			t.Offsets, human.Size(t.Bytes), human.Size(t.StoredBytes), monthlyCost(t), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
-	}
-	return table.Flush()
-}
-
-func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
-	if len(r.Topics) > 0 {
-		fmt.Fprintf(w, "store: %s\n", location)
-		printTable := printTopicTable
-		if r.Topics[0].History != nil {
-			printTable = printTopicHistory
-		}
-		if err := printTable(w, r.Topics); err != nil {
-			return err
-		}
-	}
-	if r.NotChecked != "" {
-		fmt.Fprintf(w, "not checked for ERASED BEFORE: %s\n", r.NotChecked)
-	}
-	for _, f := range r.Findings {
-		fmt.Fprintln(w, f)
-	}
-	for _, t := range r.Topics {
-		findings := t.AllFindings()
-		slices.SortStableFunc(findings, func(a, b catalog.Finding) int {
-			return cmp.Compare(b.Kind.Severity(), a.Kind.Severity())
-		})
-		for _, f := range findings[:min(len(findings), maxTopicFindings)] {
-			which := when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")")
-			if t.Volume != "" {
-				which = " (volume " + t.Volume + ")"
-			}
-			fmt.Fprintf(w, "%s%s\n", f, which)
-		}
-		if more := len(findings) - maxTopicFindings; more > 0 {
-			fmt.Fprintf(w, "%s: %d more, which --json shows\n", t.Name, more)
-		}
-	}
-	return nil
-}
-
-func storedPartitions(t inventory.Topic) string {
-	if len(t.Missing) > 0 {
-		return fmt.Sprintf("%d of %d", len(t.Partitions), t.PartitionCount)
-	}
-	return strconv.Itoa(len(t.Partitions))
-}
-
-func monthlyCost(t inventory.Topic) string {
-	if t.MonthlyCost == nil {
-		return "-"
-	}
-	return printable(strings.TrimSpace(fmt.Sprintf("%.2f %s", *t.MonthlyCost, t.Currency)))
-}
-
-func storedTopicState(t inventory.Topic) string {
-	exists := t.Deleted.IsZero() && t.KeptUntil.IsZero()
-	switch {
-	case t.Gone:
-		return "gone, but may not be erased"
-	case t.Clone != "":
-		return "in the clone " + t.Clone
-	case t.Volume != "":
-		return "in the volume " + t.Volume
-	case exists && t.Untiered:
-		return "not tiered, or new"
-	case exists && !t.BackedUp:
-		return "not backed up"
-	case exists:
-		return "-"
-	case t.Deleted.IsZero():
-		return "files removed on all disks, kept until " + human.Minute(t.KeptUntil)
-	case t.KeptUntil.IsZero():
-		return "deleted"
-	}
-	return "deleted " + human.Minute(t.Deleted) + ", kept until " + human.Minute(t.KeptUntil)
-}
-
-func recordAge(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return strings.TrimSpace(humanize.RelTime(t, time.Now(), "", "ahead"))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +20,7 @@ func upgradeCommand(p *program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.printUpgraded(result)
+			printUpgraded(p.stdout, result)
 			return nil
 		})
 	cmd.Long = `Replace the daemon of a running mount with the binary that runs this command. The broker keeps its
@@ -65,19 +64,10 @@ func (p *program) upgradeAll(ctx context.Context) error {
 			failed = errFound
 			return
 		}
-		p.printUpgraded(result)
+		printUpgraded(p.stdout, result)
 	})
 	if err != nil {
 		return err
 	}
 	return failed
-}
-
-func (p *program) printUpgraded(u ctl.Upgraded) {
-	if u.Skipped {
-		fmt.Fprintf(p.stdout, "%s: skipped, because it runs a different binary, %s\n", u.Before.Mountpoint, u.Before.Binary)
-		return
-	}
-	fmt.Fprintf(p.stdout, "%s: %s %s took over from %s %s after %s\n", u.After.Mountpoint, u.After.Binary, u.After.Version,
-		u.Before.Binary, u.Before.Version, u.Took.Round(time.Millisecond))
 }

@@ -24,7 +24,3 @@ func parseAt(value string) (time.Time, error) {
 	}
 	return at, nil
 }
-
-// pointTime formats the time of a recovery point. It rounds up, because --at selects the last point
-// before its value.
-func pointTime(t time.Time) string { return human.Time(t.Add(time.Second - 1)) }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,7 +32,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	if !isUnknown {
 		return err
 	}
-	name, _, _ := strings.Cut(orElse(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName()), "=")
+	name, _, _ := strings.Cut(cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName()), "=")
 	return fmt.Errorf("%w; %s", err, flagAdvice(cmd, name))
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -135,8 +136,16 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	typed := strings.ToLower(args[0])
 	names := commandNamesOf(cmd)
-	if near := human.SuggestName(orElse(commandSynonyms[typed], typed), names); near != "" {
+	if near := human.SuggestName(cmp.Or(commandSynonyms[typed], typed), names); near != "" {
 		return fmt.Errorf("unknown command %q; did you mean `%s %s`?", args[0], cmd.CommandPath(), near)
 	}
 	return fmt.Errorf("unknown command %q; `%s` lists the commands", args[0], helpLine(cmd))
+}
+
+// when2 returns text if the condition is true, and "" otherwise.
+func when2(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"os"
 	"os/exec"
+	"regexp"
 	"testing"
 )
 
@@ -58,3 +59,8 @@ const (
 	through   = "through"
 	writeback = "writeback"
 )
+
+// withoutProgress removes the progress lines, which a command prints if the machine is slow.
+func withoutProgress(stderr string) string {
+	return regexp.MustCompile(`(?m)^`+progressPrefix+`.*\n`).ReplaceAllString(stderr, "")
+}

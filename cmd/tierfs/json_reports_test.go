@@ -28,13 +28,13 @@ import (
 func TestJSONReports(t *testing.T) {
 	const golden = "testdata/json_reports.txt"
 	var lines []string
-	for name, report := range map[string]any{
+	for name, value := range map[string]any{
 		"attach": attach.Report{}, "attach-generate": attach.Proposal{}, "bench": bench.Report{}, "drill": drill.Report{},
 		"estimate": estimate.Result{}, "evict": evictReport{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
 		"realign": realign.Report{}, "restore": restoreReport{}, "status": status.Status{}, "status-cluster": overview.Report{},
 		"stream": admin.Line{}, "topics": inventory.Report{},
 	} {
-		lines = append(lines, jsonFields(name, reflect.TypeOf(report), false)...)
+		lines = append(lines, jsonFields(name, reflect.TypeOf(value), false)...)
 	}
 	slices.Sort(lines)
 	want := strings.Join(lines, "\n") + "\n"
@@ -52,7 +52,7 @@ func TestJSONReports(t *testing.T) {
 // jsonFields returns the path and the type of each value in the JSON of t. A question mark follows the type
 // of an optional value.
 func jsonFields(path string, t reflect.Type, optional bool) (lines []string) {
-	line := func(kind string) []string { return []string{path + " " + kind + when(optional, "?")} }
+	line := func(kind string) []string { return []string{path + " " + kind + when2(optional, "?")} }
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		return jsonFields(path, t.Elem(), optional)
@@ -78,7 +78,10 @@ func jsonFields(path string, t reflect.Type, optional bool) (lines []string) {
 		case f.Anonymous && name == "":
 			lines = append(lines, jsonFields(path, f.Type, false)...)
 		case f.IsExported() && name != "-":
-			lines = append(lines, jsonFields(path+"."+orElse(name, f.Name), f.Type, strings.Contains(options, "omit"))...)
+			if name == "" {
+				name = f.Name
+			}
+			lines = append(lines, jsonFields(path+"."+name, f.Type, strings.Contains(options, "omit"))...)
 		}
 	}
 	return lines

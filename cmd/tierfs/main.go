@@ -102,3 +102,8 @@ func exitStatus(err error) int {
 	}
 	return 1
 }
+
+// warn prints a warning that does not change the exit status.
+func (p *program) warn(message string) {
+	fmt.Fprintln(p.stderr, "tierfs: warning: "+human.WithoutControls(p.advice.Complete(message)))
+}

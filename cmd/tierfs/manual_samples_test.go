@@ -37,7 +37,7 @@ func TestSampleOfAStatus(t *testing.T) {
 func TestSampleOfAnAttach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(sampleTime().Add(40*time.Minute + 10*time.Second)))
-		report := &attach.Report{
+		result := &attach.Report{
 			Topics: []attach.TopicResult{
 				{Name: "orders", Partitions: []attach.PartitionResult{{}, {Partition: 1}, {Partition: 2, End: 48120, Missing: 57}}},
 				{Name: "payments", Partitions: []attach.PartitionResult{{Aborted: []int64{9031}}}},
@@ -48,7 +48,7 @@ func TestSampleOfAnAttach(t *testing.T) {
 
 		var out strings.Builder
 		r := &attachRequest{p: &program{stdout: &out}}
-		must(t, r.printAttached(report))
+		must(t, r.showAttached(result))
 		wantSample(t, "recover.md", out.String())
 	})
 }

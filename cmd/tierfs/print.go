@@ -16,15 +16,11 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
+// printJSON prints a value as indented JSON.
 func printJSON(w io.Writer, v any) error {
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(v)
-}
-
-// warn prints a warning that does not change the exit status.
-func (p *program) warn(message string) {
-	fmt.Fprintln(p.stderr, "tierfs: warning: "+human.WithoutControls(p.advice.Complete(message)))
 }
 
 // printable quotes a text with control characters, which would break a table. The directory names
@@ -50,20 +46,6 @@ func when(condition bool, text string) string {
 	return ""
 }
 
-func orElse(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
-}
-
-func yes(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}
-
 // isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
@@ -71,3 +53,28 @@ func isTerminal(w io.Writer) bool {
 }
 
 func ago(t time.Time) string { return humanize.Time(t) }
+
+// pointTime formats the time of a recovery point. It rounds up, because --at selects the last point
+// before its value.
+func pointTime(t time.Time) string { return human.Time(t.Add(time.Second - 1)) }
+
+func quantity(n int, noun string) string { return human.Quantity(int64(n), noun) }
+
+// savedAt formats the age and the time of a recovery point or a saved cluster state.
+func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), pointTime(t)) }
+
+// sizeChange describes the difference between two sizes.
+func sizeChange(before, after int64) string {
+	return change(float64(before), float64(after), human.Size(max(before-after, after-before)))
+}
+
+// change describes the difference between two amounts.
+func change(before, after float64, difference string) string {
+	switch {
+	case after == before:
+		return "no change"
+	case after > before:
+		return difference + " more"
+	}
+	return fmt.Sprintf("saves %s (%s)", difference, human.Percent(before-after, before))
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
@@ -54,4 +55,39 @@ func backupText(s *status.Status) string {
 	}
 	return text + when(b.Packs > 0, fmt.Sprintf("; %s in %s", human.Size(b.Bytes), human.Quantity(b.Packs, "pack"))) +
 		when(b.Error != "", "; "+printable(b.Error))
+}
+
+// recoveryTest prints the result of the last recovery test.
+func (t statusTable) recoveryTest(r *status.RecoveryTest) {
+	switch {
+	case r == nil:
+	case r.State == "passed":
+		t.row("recovery test", "passed at %s, for %s",
+			human.Time(r.Time), human.Quantity(int64(r.Partitions), "partition"))
+	default:
+		t.row("recovery test", "%s: %s", strings.ReplaceAll(r.State, "_", " "), r.Why)
+	}
+}
+
+// kafka prints the rows about the connection to Kafka, if the mount has one.
+func (t statusTable) kafka(k *status.KafkaConnection) {
+	if k == nil {
+		return
+	}
+	text := "not read yet"
+	if !k.Captured.IsZero() {
+		text = fmt.Sprintf("%s%s, read %s ago", human.Quantity(k.Topics, "topic"),
+			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")),
+			max(0, time.Since(k.Captured)).Round(time.Second))
+	}
+	text += when(!k.Saved.IsZero(), ", saved as of "+human.Time(k.Saved))
+	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+printable(k.Error)))
+	if k.RecoveryPoint.IsZero() && k.PointDelay == "" {
+		return
+	}
+	text = "none yet"
+	if !k.RecoveryPoint.IsZero() {
+		text = "as of " + pointTime(k.RecoveryPoint) + when(k.Writer != "", ", by volume "+k.Writer)
+	}
+	t.row("recovery point", "%s%s", text, when(k.PointDelay != "", "; delayed: "+k.PointDelay))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -20,7 +21,7 @@ import (
 // onlyProblems is set. Every text from the store passes through printable.
 func printClusters(w io.Writer, r *overview.Report, location string, onlyProblems bool) error {
 	for i, c := range r.Clusters {
-		fmt.Fprintf(w, "%scluster %s in %s\n", when(i > 0, "\n"), printable(orElse(c.ID, "without an id")), location)
+		fmt.Fprintf(w, "%scluster %s in %s\n", when(i > 0, "\n"), printable(cmp.Or(c.ID, "without an id")), location)
 		printClusterProblems(w, &c, r.Now)
 		if onlyProblems {
 			continue
@@ -96,7 +97,7 @@ func printClusterVolumes(w io.Writer, c *overview.Cluster, now time.Time) error 
 		}
 		cells := []string{v.Node, v.Host, v.Name + when(v.Clone, " (clone)"), version, health, age, disk, local, remote, saved, backup, strings.Join(v.Problems, ", ")}
 		for i, cell := range cells {
-			cells[i] = printable(orElse(cell, "-"))
+			cells[i] = printable(cmp.Or(cell, "-"))
 		}
 		fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
@@ -132,7 +133,7 @@ func backupAge(s *summary.Summary) string {
 	if s.Backup == "on" {
 		return secondsAsDuration(s.BackupAgeSeconds).String() + when(len(s.BackupExcluded) > 0, " (partial)")
 	}
-	return orElse(s.Backup, "off")
+	return cmp.Or(s.Backup, "off")
 }
 
 func printClusterTotals(w io.Writer, totals *overview.Totals) error {

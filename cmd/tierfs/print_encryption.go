@@ -1,7 +1,13 @@
 package main
 
 import (
+	"fmt"
+	"io"
+	"slices"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/keystore"
 
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -23,4 +29,35 @@ func (t statusTable) encryption(s *status.Status) {
 		t.row("recovery key", "none, so the data is lost with its only identity; add one with `tierfs keys new FILE` and `tierfs keys add RECIPIENT %s`",
 			health.Advice(s).From())
 	}
+}
+
+// printKeys prints the store keys with their recipients, and then done unless it is empty.
+func printKeys(w io.Writer, keys []keystore.Info, done string) error {
+	var b strings.Builder
+	for _, k := range keys {
+		if k.Error != "" {
+			fmt.Fprintf(&b, "%s  unreadable: %s\n", k.Name, k.Error)
+			continue
+		}
+		fmt.Fprintf(&b, "%s  %s%s, created %s\n", k.Name, strings.ReplaceAll(k.State, "decrypt_only", "readable (this identity is not a writer)"),
+			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
+		for _, r := range k.Recipients {
+			fmt.Fprintf(&b, "  recipient %s%s\n", r, when(slices.Contains(k.Writers, r), " (writer)"))
+		}
+	}
+	_, err := io.WriteString(w, b.String()+when(done != "", done+"\n"))
+	return err
+}
+
+// rescueAdvice describes the result of a rescue, and the next steps.
+func rescueAdvice(r admin.RescuedKeys) string {
+	text := fmt.Sprintf("rewrote %s; the identity of %s opens the store keys\n", human.Quantity(int64(r.Keys), "key"), r.Recipients)
+	if len(r.FormerWriters) > 0 {
+		text += "these recipients can now only decrypt, because the daemon has never read their identities: " + strings.Join(r.FormerWriters, " ") + "\n"
+	}
+	text += "copy the identity to the other brokers, run `tierfs reload` there, and keep a copy on another machine\n"
+	if len(r.LostWriters) > 0 {
+		text += "then run `tierfs keys remove " + strings.Join(r.LostWriters, " ") + " --from STORE`; until then, `tierfs keys add` and `tierfs keys rotate` refuse to run\n"
+	}
+	return text
 }

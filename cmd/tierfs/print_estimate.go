@@ -1,18 +1,23 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"strings"
-	"time"
+	"text/tabwriter"
+
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
-	"github.com/tierfs/tierfs/internal/broker/kafkalimits"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 
 // wholeCents rounds an amount as it is printed, so that a difference agrees with its two amounts.
@@ -28,68 +33,120 @@ func costChange(c *estimate.Cost, before, after float64) string {
 	return change(before, after, moneyText(c, math.Abs(before-after)))
 }
 
-// printEstimatedPeak prints the disk usage to plan for, and how to lower it.
-func printEstimatedPeak(w io.Writer, r estimate.Result) {
-	fmt.Fprintf(w, "Peak:   about %s with tierfs, a projection of how the active segments grow until they roll\n", human.Size(r.Disk.PeakAfter))
-	var savings []retention.RollSaving
-	for _, t := range r.Topics {
-		savings = append(savings, retention.RollSaving{Topic: t.Name, Roll: time.Duration(t.AdvisedSegmentMS) * time.Millisecond, Bytes: t.RollSavesBytes})
+// printEstimate prints the result of `tierfs estimate`, beginning with the verdict.
+func printEstimate(out io.Writer, r estimate.Result, c *config.Config) error {
+	w := bufio.NewWriter(out)
+	printEstimateVerdict(w, r)
+	fmt.Fprintln(w)
+	for _, d := range r.Directories {
+		fmt.Fprintf(w, "Log directory: %s (%s)\n", d.Path, d.Layout)
 	}
-	if advice := retention.RollAdvice(savings); advice != "" {
-		fmt.Fprintf(w, "        %s\n", printable(advice))
+	fmt.Fprintln(w)
+	printEstimatedTopics(w, r.Topics, c)
+	printEstimatedTotals(w, r)
+	printEstimatedCompression(w, r, c)
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(w, "Warning: %s\n", warning)
+	}
+	for _, problem := range r.Unreadable {
+		fmt.Fprintf(w, "Not counted: %s\n", problem)
+	}
+	return w.Flush()
+}
+
+// printEstimatedTopics prints a table with the largest topic first.
+func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config) {
+	if len(topics) == 0 {
+		fmt.Fprint(w, "No segments were found.\n\n")
+		return
+	}
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tLOCAL RETENTION\tSIZE\tMOVES\tSTAYS\tPEAK\tWHY IT STAYS")
+	largestFirst := func(a, b estimate.Topic) int { return cmp.Compare(b.Bytes, a.Bytes) }
+	for _, t := range slices.SortedStableFunc(slices.Values(topics), largestFirst) {
+		reasons := slices.SortedFunc(maps.Keys(t.StayBytes), func(a, b estimate.Reason) int {
+			return cmp.Or(cmp.Compare(t.StayBytes[b], t.StayBytes[a]), cmp.Compare(a, b))
+		})
+		var why []string
+		for _, reason := range reasons {
+			why = append(why, reason.Label()+" "+human.Size(t.StayBytes[reason]))
+		}
+		name := printable(t.Name)
+		rule := settings.RetentionText(c.Retention.For(t.Name))
+		if t.StayBytes[estimate.Internal]+t.StayBytes[estimate.Compacted]+t.StayBytes[estimate.Rule] == t.Bytes {
+			rule = "-"
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			name, t.Replicas, rule, human.Size(t.Bytes), human.Size(t.MoveBytes), human.Size(t.Bytes-t.MoveBytes), human.Size(t.PeakBytes), strings.Join(why, ", "))
+	}
+	fmt.Fprintln(table)
+	_ = table.Flush() // the caller's Flush reports the error
+	if slices.ContainsFunc(topics, func(t estimate.Topic) bool { return t.StayBytes[estimate.Checkpoint] > 0 }) {
+		fmt.Fprint(w, "\"checkpoint\" is usually temporary: Kafka writes its checkpoints once a minute, and newer segments wait for that.\n\n")
 	}
 }
 
-// printEstimatedBandwidth prints the disk bandwidth to plan for. Each log directory has its own
-// figures, because it usually has its own disk.
-func printEstimatedBandwidth(w io.Writer, dirs []estimate.Directory) {
-	fmt.Fprintln(w, "I/O:    each disk must carry the broker's writes and tierfs' reads")
-	for _, d := range dirs {
-		if d.IngestRate == 0 {
-			fmt.Fprintf(w, "        %s has too few recent records to show its ingest\n", d.Path)
-			continue
-		}
-		fmt.Fprintf(w, "        %s needs at least %s/s: the broker writes about %s/s, and tierfs would read %s/s\n",
-			d.Path, human.Size(d.IngestRate+d.ReadRate), human.Size(d.IngestRate), human.Size(d.ReadRate))
-		if d.MergeRate > 0 {
-			fmt.Fprintf(w, "          of which up to %s/s for the backup's merges\n", human.Size(d.MergeRate))
-		}
+// moneyText formats an amount in the currency of a cost.
+func moneyText(c *estimate.Cost, amount float64) string {
+	return strings.TrimSpace(humanize.FormatFloat("#,###.##", wholeCents(amount)) + " " + c.Currency)
+}
+
+func printEstimatedTotals(w io.Writer, r estimate.Result) {
+	d := r.Disk
+	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", human.Size(d.Before), human.Size(d.After), change(float64(d.Before), float64(d.After), human.Size(max(d.Saved, -d.Saved))))
+	added := human.Size(d.Overhead) + " for markers and the reserve"
+	if d.Cache > 0 {
+		added = "up to " + human.Size(d.Cache) + " of chunk cache and " + added
 	}
-	fmt.Fprintln(w, "        replicas that share their objects divide the reads, but only those in the named directories count here")
-	fmt.Fprintln(w, "        a smaller cloud volume can be a slower one: check its bandwidth before you shrink a disk")
-}
-
-// printEstimatedTraffic prints what a store can bill besides storage.
-func printEstimatedTraffic(w io.Writer, s estimate.Store) {
-	fmt.Fprintf(w, "Upload: about %s a month\n", human.Size(s.UploadBytesPerMonth))
-	fmt.Fprintf(w, "        %s writes or lists and %s reads a month, of which periodic jobs send %s and %s\n",
-		humanize.Comma(s.WritesPerMonth), humanize.Comma(s.ReadsPerMonth),
-		humanize.Comma(s.PeriodicWritesPerMonth), humanize.Comma(s.PeriodicReadsPerMonth))
-}
-
-// printAssumedBucket says for which bucket the cost applies, and what another one would add.
-func printAssumedBucket(w io.Writer, r estimate.Result) {
-	const exampleFee = 0.02
-	c := r.Cost
-	uploadGiB := float64(r.Store.UploadBytesPerMonth) / (1 << 30)
-
-	fmt.Fprintf(w, "Bucket: the cost assumes %s\n", c.Bucket)
-	fmt.Fprintf(w, "        7 days of soft delete, Google's default, would add %s a month\n", moneyText(c, uploadGiB*7/30*c.StorageGiBMonth))
-	fmt.Fprintf(w, "        replication, Google's and Azure's default, would add %s a month at %s per GiB, and raise the storage price\n",
-		moneyText(c, uploadGiB*exampleFee), moneyText(c, exampleFee))
-}
-
-// printEstimatedLimits compares each broker's limits with the segments that its retention leads to.
-func printEstimatedLimits(w io.Writer, brokers []estimate.Broker) {
-	for _, b := range brokers {
-		finding, fix := kafkalimits.Forecast(b.BrokerLimits)
-		if fix != "" {
-			finding += "; WARNING: Kafka crashes at either limit, so " + fix
+	fmt.Fprintf(w, "        %s stays, plus %s\n", human.Size(d.Before-d.Moved), added)
+	if d.Saved < 0 {
+		fmt.Fprintln(w, "        the reserve is a fixed cost for each log directory: it does not grow with the data")
+	}
+	printEstimatedPeak(w, r)
+	printEstimatedBandwidth(w, r.Directories)
+	printEstimatedLimits(w, r.Brokers)
+	if r.Store.Bytes > 0 {
+		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", human.Size(r.Store.Bytes))
+	} else {
+		fmt.Fprintln(w, "Store:  nothing to upload yet")
+	}
+	if r.Store.TailBytes > 0 {
+		fmt.Fprintf(w, "        plus %s for the backup's tails\n", human.Size(r.Store.TailBytes))
+	}
+	if r.Store.AdoptionTailBytes > r.Store.TailBytes {
+		fmt.Fprintf(w, "          at first up to %s of tails, because the backup also copies segments that wait for their upload\n",
+			human.Size(r.Store.AdoptionTailBytes))
+	}
+	if r.Store.HistoryBytes > 0 {
+		fmt.Fprintf(w, "        plus %s of removed records for backup.history\n", human.Size(r.Store.HistoryBytes))
+	}
+	if r.Store.SharedBytes > 0 {
+		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", human.Size(r.Store.SharedBytes))
+	}
+	printEstimatedTraffic(w, r.Store)
+	if c := r.Cost; c != nil {
+		money := func(amount float64) string { return moneyText(c, amount) }
+		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), costChange(c, c.Before, c.After))
+		parts := slices.DeleteFunc(
+			[]string{
+				"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "tails " + money(c.AfterTails),
+				"history " + money(c.AfterHistory), "requests " + money(c.AfterRequests),
+			},
+			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
+		fmt.Fprintf(w, "        %s\n", strings.TrimPrefix(strings.Join(parts, ", ")+"; cold reads are not included", "; "))
+		fmt.Fprintln(w, "        disk and storage are priced at today's sizes; the other costs are projections")
+		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 writes, %.3g per 1,000 reads\n",
+			config.Price(c.DiskGiBMonth), config.Price(c.StorageGiBMonth), c.Currency, config.Price(c.Writes1000), c.Reads1000)
+		if len(c.Assumed) > 0 {
+			fmt.Fprintf(w, "        AWS list prices (gp3, S3 Standard, us-east-1) stand in for %s\n", strings.Join(c.Assumed, ", "))
 		}
-		fmt.Fprintf(w, "Limits: the broker of %s also keeps evicted segments open\n", strings.Join(b.Directories, ", "))
-		for line := range strings.SplitSeq(finding, "; ") {
-			fmt.Fprintf(w, "        %s\n", line)
-		}
+		printAssumedBucket(w, r)
+	}
+	if r.Store.Sharing {
+		fmt.Fprint(w, "\nReplicas share one object for identical segments. With replication factor 3, the cluster's storage\n"+
+			"can be as little as a third of the sum of separate estimates for its brokers.\n")
+	} else {
+		fmt.Fprint(w, "\nReplicas would not share objects (see store.share), so each broker stores its own copy.\n")
 	}
 }
 

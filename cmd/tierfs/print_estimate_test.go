@@ -20,7 +20,7 @@ func estimateOf(moved int64, cost *estimate.Cost) estimate.Result {
 func printedEstimate(t *testing.T, r estimate.Result) string {
 	t.Helper()
 	var out strings.Builder
-	must(t, printEstimate(&out, r, &config.Config{}))
+	must2(t, printEstimate(&out, r, &config.Config{}))
 	return out.String()
 }
 

@@ -48,7 +48,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 			earliest = pointTime(h.Earliest)
 		}
 		points = points || h.Points > 0
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")),
 			earliest, human.Minute(t.Oldest), h.RemovedOffsets, len(h.Changes), erasedBefore(h.Erasure), storedTopicState(t))
 	}
 	if err := table.Flush(); err != nil {
@@ -65,7 +65,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 				fmt.Fprintf(w, "  %s\n", printable(s.String()))
 			}
 			if c.Removes {
-				printCommand(orElse(c.Command, "the store does not have all records of the time before that"))
+				printCommand(cmp.Or(c.Command, "the store does not have all records of the time before that"))
 			}
 		}
 		for _, g := range t.History.SkippedGroups {
@@ -105,7 +105,7 @@ func printBlockers(w io.Writer, topics []inventory.Topic) {
 	names := map[string][]string{} // by the text of a hold
 	for _, t := range topics {
 		for _, h := range cmp.Or(t.History.Erasure, &inventory.Erasure{}).Blockers {
-			text := printable(h.Reason) + ".\n  " + printable(orElse(h.Fix, "this ends by itself"))
+			text := printable(h.Reason) + ".\n  " + printable(cmp.Or(h.Fix, "this ends by itself"))
 			names[text] = append(names[text], printable(t.Name))
 		}
 	}

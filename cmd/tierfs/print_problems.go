@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/term"
 
@@ -16,11 +14,6 @@ import (
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
-
-// hasErrors reports whether any problem is an error rather than a warning.
-func hasErrors(problems []status.Problem) bool {
-	return slices.ContainsFunc(problems, func(p status.Problem) bool { return p.Severity == status.SeverityError })
-}
 
 // printProblems prints each problem with its fix, or that there are no problems. Long lines are
 // wrapped only on a terminal.
@@ -133,25 +126,4 @@ func wrapText(text string, width int) []string {
 		line += word
 	}
 	return append(lines, line)
-}
-
-// diskUse describes the disk usage and the thresholds for eviction.
-func diskUse(d status.Disk) string {
-	if d.Size == 0 {
-		return "unknown"
-	}
-	text := fmt.Sprintf("%.0f %% of %s used, %s free", d.UsedPercent(), human.Size(d.Size), human.Size(d.Available))
-	if d.HighPercent > 0 && d.HighPercent < 100 {
-		text += fmt.Sprintf("; above %d %% the oldest segments are evicted, down to %d %%", d.HighPercent, d.LowPercent)
-	}
-	return text
-}
-
-// requestsToday describes the store requests since midnight.
-func requestsToday(r status.Requests) string {
-	if r.Since.IsZero() {
-		return "unknown"
-	}
-	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", human.Time(r.Since), humanize.Comma(r.Put), humanize.Comma(r.Get),
-		humanize.Comma(r.Head+r.Delete+r.List), human.Size(r.Sent), human.Size(r.Received))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
@@ -18,18 +19,18 @@ const (
 	progressPrefix = "progress: "
 )
 
-// progress returns a progress bar on stderr, which counts bytes unless options say otherwise. If
-// stderr is not a terminal, the bar prints plain lines instead, and nothing for a quick operation.
-func (p *program) progress(what string, options ...progressbar.Option) *progressbar.ProgressBar {
+// newBar returns a progress bar on w, which counts bytes unless options say otherwise. If
+// w is not a terminal, the bar prints plain lines instead, and nothing for a quick operation.
+func newBar(w io.Writer, what string, options ...progressbar.Option) *progressbar.ProgressBar {
 	all := []progressbar.Option{
-		progressbar.OptionSetWriter(p.stderr), progressbar.OptionSetDescription(what),
+		progressbar.OptionSetWriter(w), progressbar.OptionSetDescription(what),
 		progressbar.OptionShowBytes(true), progressbar.OptionUseIECUnits(true), progressbar.OptionShowCount(),
 		progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(progressBarInterval),
 	}
 	all = append(all, options...)
-	if !isTerminal(p.stderr) {
+	if !isTerminal(w) {
 		all = append(all,
-			progressbar.OptionSetWriter(&progressLines{out: p.stderr, last: time.Now()}),
+			progressbar.OptionSetWriter(&progressLines{out: w, last: time.Now()}),
 			progressbar.OptionSetTheme(progressbar.Theme{}),
 			progressbar.OptionSetPredictTime(false), progressbar.OptionSetElapsedTime(false))
 	}
@@ -59,4 +60,42 @@ func (l *progressLines) Write(frame []byte) (int, error) {
 		fmt.Fprintln(l.out, progressPrefix+strings.Join(words, " "))
 	}
 	return len(frame), nil
+}
+
+// countdownLineInterval is the time between two lines of a countdown that is not on a terminal.
+const countdownLineInterval = 5 * time.Minute
+
+// startCountdown shows the time until the end of a wait. On a terminal it keeps overwriting one line,
+// which stop erases. stop may be called repeatedly.
+func startCountdown(w io.Writer, terminal bool, end time.Time) (stop func()) {
+	const eraseLine = "\r\x1b[K"
+	format, interval := progressPrefix+"%s\n", countdownLineInterval
+	if terminal {
+		format, interval = eraseLine+"%s", time.Second
+	}
+
+	stopped := make(chan struct{})
+	var printer sync.WaitGroup
+	printer.Go(func() {
+		ticks := time.Tick(interval)
+		for {
+			text := "the wait is nearly over"
+			if left := time.Until(end).Round(time.Second); left > 0 {
+				text = fmt.Sprintf("waiting: about %v left", left)
+			}
+			fmt.Fprintf(w, format, text)
+
+			select {
+			case <-ticks:
+			case <-stopped:
+				return
+			}
+		}
+	})
+
+	return sync.OnceFunc(func() {
+		close(stopped)
+		printer.Wait()
+		fmt.Fprint(w, when(terminal, eraseLine))
+	})
 }

@@ -10,11 +10,6 @@ import (
 	"github.com/schollz/progressbar/v3"
 )
 
-// withoutProgress removes the progress lines, which a command prints if the machine is slow.
-func withoutProgress(stderr string) string {
-	return regexp.MustCompile(`(?m)^`+progressPrefix+`.*\n`).ReplaceAllString(stderr, "")
-}
-
 func TestProgressInAPipe(t *testing.T) {
 	for name, c := range map[string]struct {
 		options     []progressbar.Option
@@ -27,7 +22,7 @@ func TestProgressInAPipe(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			bar := (&program{stderr: &out}).progress("copying", c.options...)
+			bar := newBar(&out, "copying", c.options...)
 			showProgress(bar, 1, 1) // the total can grow after it was reached
 			for done := range c.steps {
 				time.Sleep(time.Second)
@@ -35,6 +30,32 @@ func TestProgressInAPipe(t *testing.T) {
 			}
 			if !regexp.MustCompile(`^` + c.want + `$`).MatchString(out.String()) {
 				t.Errorf("%s: got %q, want %q", name, &out, c.want)
+			}
+		})
+	}
+}
+
+// A countdown takes one line of a terminal, and few lines of a log.
+func TestCountdown(t *testing.T) {
+	const erase = "\r\x1b[K"
+	for _, tc := range []struct {
+		terminal      bool
+		wait, stopped time.Duration
+		want          string
+	}{
+		{true, 2 * time.Second, 2500 * time.Millisecond,
+			erase + "waiting: about 2s left" + erase + "waiting: about 1s left" + erase + "the wait is nearly over" + erase},
+		{false, 20 * time.Minute, 6 * time.Minute,
+			progressPrefix + "waiting: about 20m0s left\n" + progressPrefix + "waiting: about 15m0s left\n"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			stop := startCountdown(&out, tc.terminal, time.Now().Add(tc.wait))
+			time.Sleep(tc.stopped)
+			stop()
+			stop()
+			if out.String() != tc.want {
+				t.Errorf("got %q, want %q", &out, tc.want)
 			}
 		})
 	}

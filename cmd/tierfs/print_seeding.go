@@ -2,9 +2,14 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
+	"text/tabwriter"
+
+	"github.com/tierfs/tierfs/internal/admin"
+	"github.com/tierfs/tierfs/internal/human"
 
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -27,4 +32,49 @@ func (t statusTable) seeding(s *status.Seeding) {
 	for _, c := range s.Copies[max(0, len(s.Copies)-shownCopies):] {
 		t.row("copied replica", "%s: %s", c.Partition, printable(c.Detail))
 	}
+}
+
+// printSeeded prints the outcome for each partition. It returns an error if any partition was
+// refused.
+func printSeeded(w io.Writer, result admin.SeedResult, dryRun bool) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
+	refused := 0
+	for _, one := range result.Partitions {
+		if one.Refused != "" {
+			refused++
+			continue
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n",
+			one.Partition, one.Segments, human.Size(one.Bytes), one.Next, one.Volume)
+	}
+	if refused < len(result.Partitions) {
+		if err := table.Flush(); err != nil {
+			return err
+		}
+	}
+	for _, one := range result.Partitions {
+		for note := range strings.Lines(one.Notes) {
+			fmt.Fprintf(w, "note: %s: %s", one.Partition, note)
+		}
+		if one.Refused != "" {
+			fmt.Fprintf(w, "not seeded: %s: %s\n", one.Partition, one.Refused)
+		}
+	}
+	if len(result.Present) > 0 {
+		fmt.Fprintln(w, "already on the broker: "+strings.Join(result.Present, ", "))
+	}
+	switch seeded := int64(len(result.Partitions) - refused); {
+	case seeded == 0:
+	case dryRun:
+		fmt.Fprintf(w, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
+	default:
+		fmt.Fprintf(w, "seeded %s\n", human.Quantity(seeded, "partition"))
+		fmt.Fprintln(w, "next: run `kafka-reassign-partitions.sh --bootstrap-server HOST:PORT --execute --reassignment-json-file FILE` with the plan; "+
+			"if the broker restarts before that, the seeded partitions are removed")
+	}
+	if refused > 0 {
+		return fmt.Errorf("%d of %s cannot be seeded", refused, human.Quantity(int64(len(result.Partitions)), "partition"))
+	}
+	return nil
 }

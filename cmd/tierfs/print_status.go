@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -44,7 +45,7 @@ func printStatus(w io.Writer, s *status.Status) error {
 // data prints the rows about local and remote data.
 func (t statusTable) data(s *status.Status) {
 	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source),
-		orElse(s.Layout, "not detected yet"))
+		cmp.Or(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
 	t.lifecycle(s.Lifecycle)
 	t.encryption(s)
@@ -211,31 +212,6 @@ func counts(values map[string]int64, order []string) (text string) {
 	return text
 }
 
-// sizeLegend explains the columns that the tables of topics and of partitions have in common.
-const sizeLegend = `
-The figures cover the replicas in this log directory, not the whole cluster.
-LOCAL: on this disk, uploaded or not. REMOTE: evicted, and only in the store.
-UPLOAD LAG: sealed segments that are not uploaded yet.
-`
-
-// printTopics prints a line for each topic. It has the size of the objects if any are compressed.
-func printTopics(w io.Writer, topics []status.Topic, compressed bool) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\t"+when(compressed, "STORED\t")+"UPLOAD LAG\tCACHED\tOLDEST LOCAL RECORD\tLOCAL RETENTION\tNOT TIERED BECAUSE")
-	for _, t := range topics {
-		var segments int64
-		for _, n := range t.Segments {
-			segments += n
-		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			human.Size(t.LocalLogBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
-			human.Size(t.LagBytes), human.Size(t.CachedBytes), human.Minute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
-	}
-	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+
-		when(compressed, "\nSTORED: the objects of all uploaded and remote segments, after compression."))
-	return table.Flush()
-}
-
 // maxNamedVolumes is how many names of other volumes the status shows.
 const maxNamedVolumes = 8
 
@@ -283,4 +259,54 @@ func silentText(v status.SilentVolume, advice human.Advice, now time.Time) strin
 	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `%s`",
 		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"),
 		state, duration(now.Sub(v.Since)), pins, gc)
+}
+
+// diskUse describes the disk usage and the thresholds for eviction.
+func diskUse(d status.Disk) string {
+	if d.Size == 0 {
+		return "unknown"
+	}
+	text := fmt.Sprintf("%.0f %% of %s used, %s free", d.UsedPercent(), human.Size(d.Size), human.Size(d.Available))
+	if d.HighPercent > 0 && d.HighPercent < 100 {
+		text += fmt.Sprintf("; above %d %% the oldest segments are evicted, down to %d %%", d.HighPercent, d.LowPercent)
+	}
+	return text
+}
+
+// requestsToday describes the store requests since midnight.
+func requestsToday(r status.Requests) string {
+	if r.Since.IsZero() {
+		return "unknown"
+	}
+	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", human.Time(r.Since), humanize.Comma(r.Put), humanize.Comma(r.Get),
+		humanize.Comma(r.Head+r.Delete+r.List), human.Size(r.Sent), human.Size(r.Received))
+}
+
+// lifecycle prints the rows about the store's lifecycle rules.
+func (t statusTable) lifecycle(l *status.Lifecycle) {
+	if l == nil {
+		return
+	}
+	for _, rule := range l.Rules {
+		t.row("lifecycle", "%s", rule)
+	}
+	if l.NotChecked != "" {
+		t.row("lifecycle", "the bucket's rules are not checked: %s", l.NotChecked)
+	} else if len(l.Rules) == 0 {
+		t.row("lifecycle", "no rule deletes or archives objects")
+	}
+}
+
+// compression prints the rows about compression, if it is or was in use.
+func (t statusTable) compression(s *status.Status) {
+	c := s.Compression
+	segments := s.Stored.SegmentBytes
+	stored := s.Stored.Bytes
+	enabled := c.Mode != "" && c.Mode != "off"
+	if stored < segments || enabled {
+		t.row("compression", "%s of segments stored as %s: %s; store.compression = %s", human.Size(segments), human.Size(stored), sizeChange(segments, stored), c.Mode)
+	}
+	if c.Skipped > 0 {
+		t.row("not compressed", "%s since startup, last at %s: %s", human.Quantity(c.Skipped, "upload attempt"), human.Time(c.SkippedLast), c.SkippedWhy)
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/catalog/overview"
+
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -54,7 +56,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 func TestStatusOfABackupWithoutConnection(t *testing.T) {
 	for _, kafka := range []*status.KafkaConnection{nil, {}} {
 		var out strings.Builder
-		must(t, printStatus(&out, &status.Status{Backup: &status.Backup{}, Kafka: kafka}))
+		must2(t, printStatus(&out, &status.Status{Backup: &status.Backup{}, Kafka: kafka}))
 		if strings.Contains(out.String(), "set kafka.bootstrap_servers") != (kafka == nil) {
 			t.Errorf("with the connection %v:\n%s", kafka, out.String())
 		}
@@ -63,7 +65,7 @@ func TestStatusOfABackupWithoutConnection(t *testing.T) {
 
 func TestStatusOfTheHistory(t *testing.T) {
 	var out strings.Builder
-	must(t, printStatus(&out, &status.Status{
+	must2(t, printStatus(&out, &status.Status{
 		Backup: &status.Backup{State: "on", HistoryBytes: 3 << 30}, Cost: &status.Cost{StorageMonth: 5, HistoryMonth: 2},
 		LostRecords: []status.LostRecords{{Description: "a lost 9"}, {Description: "b lost 8", RecoverableUntil: time.Unix(0, 0), Command: "tierfs attach --at"}},
 	}))
@@ -117,5 +119,37 @@ func TestStatusRates(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q:\n%s", want, out.String())
 		}
+	}
+}
+
+// A stale status claims neither that nothing is wrong, nor that the backup is complete.
+func TestStaleStatusClaimsNothing(t *testing.T) {
+	s := status.Status{StaleSeconds: 12, Backup: &status.Backup{State: "on", AgeSeconds: 12, LastRound: time.Now()}}
+	var out strings.Builder
+	printProblems(&out, &s, time.Now())
+	statusTable{&out}.backup(&s)
+
+	got := out.String()
+	if !strings.HasPrefix(got, "STALE") || !strings.Contains(got, "12 s old") || !strings.Contains(got, "last 12s may be in no store") {
+		t.Error(got)
+	}
+}
+
+func TestDeadBrokersNeedNoSetting(t *testing.T) {
+	c := &overview.Cluster{ID: "C"}
+	for _, v := range []overview.Volume{{Problems: []string{"broker-down"}}, {Health: overview.Silent}, {Health: overview.OK}} {
+		var out strings.Builder
+		c.Volumes = append(c.Volumes, v)
+		printClusterProblems(&out, c, time.Time{})
+		if strings.Contains(out.String(), "kafka.bootstrap_servers") != (v.Health == overview.OK) {
+			t.Errorf("%+v: %s", v, &out)
+		}
+	}
+}
+
+func must2(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

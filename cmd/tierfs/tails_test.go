@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
@@ -37,19 +36,6 @@ func (w *world) storedTail() (log []byte) {
 		log = append(log, data...)
 	}
 	return log
-}
-
-// A stale status claims neither that nothing is wrong, nor that the backup is complete.
-func TestStaleStatusClaimsNothing(t *testing.T) {
-	s := status.Status{StaleSeconds: 12, Backup: &status.Backup{State: "on", AgeSeconds: 12, LastRound: time.Now()}}
-	var out strings.Builder
-	printProblems(&out, &s, time.Now())
-	statusTable{&out}.backup(&s)
-
-	got := out.String()
-	if !strings.HasPrefix(got, "STALE") || !strings.Contains(got, "12 s old") || !strings.Contains(got, "last 12s may be in no store") {
-		t.Error(got)
-	}
 }
 
 func TestBackupText(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 )
 
+// printNotes prints each note on a line.
 func printNotes(w io.Writer, notes ...string) {
 	for _, note := range notes {
 		fmt.Fprintln(w, "note: "+note)
@@ -37,7 +38,7 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 }
 
 // printRestored prints the summary of a restore, and the next steps if it is complete.
-func (r *restoreRequest) printRestored(out io.Writer, result ctl.Restored, encryption config.Encryption, complete bool) {
+func printRestored(out io.Writer, r *ctl.Restore, result ctl.Restored, encryption config.Encryption, complete bool) {
 	keyFlags, keyNotes := mountIdentity(encryption, result.Keys)
 	printNotes(out, keyNotes...)
 	restored := "restored volume %s into %s; this run restored %s, %s\n"
@@ -73,6 +74,7 @@ func (r *restoreRequest) printRestored(out io.Writer, result ctl.Restored, encry
 	}
 }
 
+// printVolumes prints the volumes that `tierfs restore` can restore.
 func printVolumes(w io.Writer, volumes []restore.ListedVolume) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "VOLUME\tNODE\tCLUSTER\tLAST SEEN\tPARTITIONS\tSEGMENTS\tSIZE")

@@ -9,24 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
-
-// textOutput returns where text goes: to standard error if standard output has JSON.
-func (r *attachRequest) textOutput() io.Writer {
-	printsPlan := r.generate && r.planFile == ""
-	if r.asJSON || printsPlan {
-		return r.p.advice.Writer(r.p.stderr)
-	}
-	return r.p.advice.Writer(r.p.stdout)
-}
-
-func quantity(n int, noun string) string { return human.Quantity(int64(n), noun) }
 
 // printPlan says what a plan does.
 func printPlan(w io.Writer, plan *attachplan.Plan) {
@@ -43,7 +31,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			copied += p.CopiedBytes
 		}
 		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, when(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
-			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
+			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), cmp.Or(t.Configs["cleanup.policy"], "-"), cmp.Or(t.Configs["retention.ms"], "-"))
 	}
 	_ = table.Flush() // an error means that the output is closed
 	if saved, point := plan.Source.StateCaptured, plan.RecoveryPoint.Captured; !point.IsZero() {
@@ -66,8 +54,6 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 		fmt.Fprintf(w, "note: group offsets that are before the start of their logs, and skip records: %d\n", len(skips))
 	}
 }
-
-func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), pointTime(t)) }
 
 func sumPartitions(partitions []attach.PartitionResult) (missing, aborted, findings int64) {
 	for _, p := range partitions {
@@ -125,8 +111,7 @@ func printFailed(w io.Writer, lacking []string, problems []attach.Problem) error
 }
 
 // printAttached prints the outcome, and returns an error unless it is complete.
-func (r *attachRequest) printAttached(report *attach.Report) error {
-	w := r.textOutput()
+func printAttached(w io.Writer, report *attach.Report) error {
 	for _, t := range report.Topics {
 		printDifferences(w, t.Name, t.Partitions)
 	}
@@ -153,12 +138,6 @@ func (r *attachRequest) printAttached(report *attach.Report) error {
 	err := printFailed(w, problems, report.Failed)
 	if len(report.Topics) > 0 {
 		printAttachedSummary(w, report, groups)
-	}
-	if len(report.Failed) > 0 && r.execute {
-		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", human.ShellQuote(r.planFile))
-	}
-	if r.asJSON {
-		err = errors.Join(err, printJSON(r.p.stdout, report))
 	}
 	return err
 }
@@ -190,8 +169,9 @@ func printAlreadyAttached(w io.Writer, topics int) {
 	}
 }
 
-func printPrepareCommand(w io.Writer, r *attachRequest, plan *attachplan.Plan) {
-	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), human.ShellQuote(cmp.Or(r.planFile, "FILE")))
+// printPrepareCommand prints the command that prepares a plan on its brokers. planFile may be empty.
+func printPrepareCommand(w io.Writer, plan *attachplan.Plan, planFile string) {
+	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), human.ShellQuote(cmp.Or(planFile, "FILE")))
 }
 
 func brokerList(nodes []int32) string {
@@ -203,8 +183,8 @@ func brokerList(nodes []int32) string {
 }
 
 // printPrepared prints what the mounts have prepared, and the command that creates the topics.
-func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
-	w := r.textOutput()
+// It returns that command.
+func printPrepared(w io.Writer, plan *attachplan.Plan, planFile string, mounts []attach.Mount, results []attach.MountResult) string {
 	others := plan.Nodes()
 	unopened := false
 	for _, m := range results {
@@ -213,7 +193,7 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
 	}
-	next := "tierfs attach --plan " + human.ShellQuote(r.planFile) + " --execute"
+	next := "tierfs attach --plan " + human.ShellQuote(planFile) + " --execute"
 	if file := plan.Target.CommandConfig; file != "" {
 		next += " --command-config " + human.ShellQuote(file)
 	}
@@ -231,19 +211,11 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 		fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
 	}
 	fmt.Fprintf(w, "next%s: %s\n", when(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
-	if r.asJSON {
-		return printJSON(r.p.stdout, attachedMounts{results, next})
-	}
-	return nil
+	return next
 }
 
-// attachedMounts is the JSON output of the steps that work on mounts.
-type attachedMounts struct {
-	Mounts []attach.MountResult `json:"mounts"`
-	Next   string               `json:"next,omitempty"` // the command that executes the plan
-}
-
-func (r *attachRequest) printDiscarded(results []attach.MountResult) error {
+// printDiscarded prints what each mount has removed of a plan.
+func printDiscarded(w io.Writer, results []attach.MountResult) {
 	for _, m := range results {
 		removed, opened := 0, 0
 		for _, one := range m.Partitions {
@@ -253,11 +225,29 @@ func (r *attachRequest) printDiscarded(results []attach.MountResult) error {
 				removed++
 			}
 		}
-		fmt.Fprintf(r.textOutput(), "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
+		fmt.Fprintf(w, "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
 			when(opened > 0, fmt.Sprintf(", and kept %d that the broker has opened", opened)))
 	}
-	if r.asJSON {
-		return printJSON(r.p.stdout, attachedMounts{Mounts: results})
+
+}
+
+// printProposal prints a plan that is not carried out. It returns an error if a topic is left out, or
+// if the plan is incomplete.
+func printProposal(w io.Writer, proposal *attach.Proposal) error {
+	plan := proposal.Plan
+	if len(plan.Topics) > 0 {
+		printPlan(w, plan)
 	}
-	return nil
+	for i := range plan.Topics {
+		printDifferences(w, plan.Topics[i].Name, attach.Compare(&plan.Topics[i]))
+	}
+	printNotApplied(w, plan.NotApplied)
+	printAlreadyAttached(w, len(proposal.Attached))
+	for _, text := range proposal.Warnings {
+		fmt.Fprintln(w, "note: "+text)
+	}
+	for _, e := range proposal.Existing {
+		fmt.Fprintf(w, "exists: %s: %s\n", e.Topic, e.Text)
+	}
+	return printFailed(w, plan.Incomplete, proposal.LeftOut)
 }

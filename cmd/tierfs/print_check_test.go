@@ -2,7 +2,11 @@ package main
 
 import (
 	"bytes"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 
 	"github.com/tierfs/tierfs/internal/admin"
 )
@@ -21,11 +25,21 @@ func TestPrintChecked(t *testing.T) {
 		"1 file has 4 findings of the kind \"gap\": restore them (--all lists them)\n" +
 		"8 partitions have lost files: restore (--all lists them)\n"
 	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`\n"
-	for show, want := range map[checkOptions]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
+	for show, want := range map[struct{ all, repair bool }]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer
-		printChecked(&out, r, show)
+		printChecked(&out, r, show.all, show.repair)
 		if out.String() != want {
 			t.Errorf("%+v: got %s", show, out.String())
 		}
+	}
+}
+
+func TestDrillPrintsTheRecoveryPoint(t *testing.T) {
+	point := &drill.RecoveryPoint{Notes: []string{"out-0 holds it back"}}
+	point.Captured = time.Unix(1e9, 0)
+	var out strings.Builder
+	printDrilledCluster(&out, drill.Cluster{RecoveryPoint: point})
+	if got := out.String(); !strings.Contains(got, "from the recovery point of") || !strings.Contains(got, "(2001-09-09T01:46:40Z)\nnote: out-0 holds it back\n") {
+		t.Errorf("got:\n%s", got)
 	}
 }
