@@ -59,7 +59,7 @@ func otherAlternatives(cmd *cobra.Command) []alternative {
 func describeAlternatives(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for i, a := range otherAlternatives(cmd) {
-			cmd.Long += fmt.Sprintf("%s\nTo %s, use \"tierfs %s\".", when2(i == 0, "\n"), a.purpose, a.name)
+			cmd.Long += fmt.Sprintf("%s\nTo %s, use \"tierfs %s\".", when(i == 0, "\n"), a.purpose, a.name)
 		}
 	}
 }

@@ -8,16 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/recovery/attach"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const attachHelp = `Attach creates topics in a running Kafka cluster from the data in a store, with their offsets,
@@ -193,7 +192,7 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 			return name == "from" || name == "store"
 		})
 		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"},
-			unused, strings.Fields(when2(hasMounts, "target-store")))
+			unused, strings.Fields(when(hasMounts, "target-store")))
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/human"
@@ -75,7 +76,7 @@ func (r *attachRequest) discardByID(ctx context.Context, c *config.Config) error
 	}
 	fmt.Fprintf(r.textOutput(), "removed the directories of plan %s that no broker has opened\n", r.discardPlan)
 	if r.asJSON {
-		return printJSON(r.p.stdout, map[string]string{"discarded": r.discardPlan})
+		return report.JSON(r.p.stdout, map[string]string{"discarded": r.discardPlan})
 	}
 	return nil
 }
@@ -95,37 +96,37 @@ func (r *attachRequest) onMounts(ctx context.Context, plan *attachplan.Plan) err
 	}
 	if r.discard {
 		results, err := attach.Discard(ctx, plan, mounts)
-		printDiscarded(r.textOutput(), results)
+		report.Discarded(r.textOutput(), results)
 		if r.asJSON {
-			err = errors.Join(err, printJSON(r.p.stdout, attachedMounts{Mounts: results}))
+			err = errors.Join(err, report.JSON(r.p.stdout, attachedMounts{Mounts: results}))
 		}
 		return err
 	}
-	bar := newBar(r.p.stderr, "preparing the directories", progressbar.OptionShowBytes(false))
+	bar := report.NewBar(r.p.stderr, "preparing the directories", progressbar.OptionShowBytes(false))
 	results, err := attach.PrepareOrDiscard(ctx, plan, mounts, func(done, total int64) {
-		showProgress(bar, done, total)
+		report.ShowProgress(bar, done, total)
 	})
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
 
-	next := printPrepared(r.textOutput(), plan, r.planFile, mounts, results)
+	next := report.Prepared(r.textOutput(), plan, r.planFile, mounts, results)
 	if r.asJSON {
-		return printJSON(r.p.stdout, attachedMounts{results, next})
+		return report.JSON(r.p.stdout, attachedMounts{results, next})
 	}
 	return nil
 }
 
 // showSteps makes the request show a progress bar, and returns it.
 func (r *attachRequest) showSteps() *progressbar.ProgressBar {
-	bar := newBar(r.p.stderr, "connecting", progressbar.OptionShowBytes(false))
+	bar := report.NewBar(r.p.stderr, "connecting", progressbar.OptionShowBytes(false))
 	r.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
-		showProgress(bar, done, total)
+		report.ShowProgress(bar, done, total)
 	}
 	r.MountProgress = func(mount, state string) {
 		_ = bar.Clear() // an error means that the terminal is gone
-		fmt.Fprintf(r.p.stderr, "%s%s: %s\n", progressPrefix, mount, state)
+		fmt.Fprintf(r.p.stderr, "%s%s: %s\n", report.ProgressPrefix, mount, state)
 	}
 	return bar
 }
@@ -135,7 +136,7 @@ func (r *attachRequest) showRun(run func(announce func(*attachplan.Plan)) (*atta
 	bar := r.showSteps()
 	result, err := run(func(plan *attachplan.Plan) {
 		_ = bar.Clear() // an error means that the terminal is gone
-		printPlan(r.textOutput(), plan)
+		report.Plan(r.textOutput(), plan)
 	})
 	err = errors.Join(err, bar.Clear())
 	if result == nil {
@@ -163,9 +164,9 @@ func (r *attachRequest) settingsOf(url string) (*config.Config, error) {
 func (r *attachRequest) showProposal(proposal *attach.Proposal) error {
 	out := r.textOutput()
 	plan := proposal.Plan
-	leftOut := printProposal(out, proposal)
+	leftOut := report.Proposal(out, proposal)
 	if r.asJSON && (!r.generate || r.planFile != "") {
-		if err := printJSON(r.p.stdout, proposal); err != nil {
+		if err := report.JSON(r.p.stdout, proposal); err != nil {
 			return err
 		}
 	}
@@ -175,7 +176,7 @@ func (r *attachRequest) showProposal(proposal *attach.Proposal) error {
 		if err := r.savePlan(plan); err != nil {
 			return err
 		}
-		printPrepareCommand(out, plan, r.planFile)
+		report.PrepareCommand(out, plan, r.planFile)
 	default:
 		fmt.Fprintln(out, "dry run: nothing was changed")
 	}
@@ -212,12 +213,12 @@ type attachedMounts struct {
 // showAttached prints the outcome of a run, and returns an error unless it is complete.
 func (r *attachRequest) showAttached(result *attach.Report) error {
 	w := r.textOutput()
-	err := printAttached(w, result)
+	err := report.Attached(w, result)
 	if len(result.Failed) > 0 && r.execute {
 		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", human.ShellQuote(r.planFile))
 	}
 	if r.asJSON {
-		err = errors.Join(err, printJSON(r.p.stdout, result))
+		err = errors.Join(err, report.JSON(r.p.stdout, result))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
@@ -80,7 +81,7 @@ func TestAttachOutput(t *testing.T) {
 	mounts := []attach.Mount{{Node: 1, Store: "s3://b/new"}}
 	results := []attach.MountResult{{Mountpoint: "/data"}}
 	results[0].Node = 1
-	printPrepared(r.textOutput(), plan, r.planFile, mounts, results)
+	report.Prepared(r.textOutput(), plan, r.planFile, mounts, results)
 	for _, want := range []string{
 		"new (was old)", "new-0 ends at offset 10, but the source had reached at least 12", "began at offset 7",
 		"also prepared on broker 2: tierfs attach --plan " + r.planFile + " --execute --command-config client.properties --target-store s3://b/new\n",

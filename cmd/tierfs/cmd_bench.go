@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/bench"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
@@ -106,7 +107,7 @@ func (p *program) bench(ctx context.Context, plan *bench.Plan, asJSON bool) erro
 	case len(result.Results) == 0:
 		return err
 	case asJSON:
-		return errors.Join(err, printJSON(p.stdout, result))
+		return errors.Join(err, report.JSON(p.stdout, result))
 	}
 	return errors.Join(err, result.Print(p.stdout))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/commands"
@@ -83,17 +84,17 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 	if err != nil {
 		return err
 	}
-	bar := newBar(p.stderr, "dropping segments", progressbar.OptionShowBytes(false))
+	bar := report.NewBar(p.stderr, "dropping segments", progressbar.OptionShowBytes(false))
 	d, err := acrossTakeovers(p, bar, func() (commands.Dropped, error) {
-		return commands.DropCache(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+		return commands.DropCache(ctx, targets, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
 	})
 	if err = errors.Join(err, bar.Exit()); err != nil && d == (commands.Dropped{}) {
 		return err
 	}
 	if asJSON {
-		return errors.Join(err, printJSON(p.stdout, d))
+		return errors.Join(err, report.JSON(p.stdout, d))
 	}
-	printDropped(p.stdout, d, err == nil)
+	report.Dropped(p.stdout, d, err == nil)
 	return err
 }
 
@@ -147,9 +148,9 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		return err
 	}
 	what := admin.CacheRequest{Since: since, Topic: topics.Encode()}
-	bar := newBar(p.stderr, "warming")
+	bar := report.NewBar(p.stderr, "warming")
 	r, err := acrossTakeovers(p, bar, func() (admin.WarmResult, error) {
-		return commands.WarmCaches(ctx, targets, what, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+		return commands.WarmCaches(ctx, targets, what, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
 	})
 	err = errors.Join(err, bar.Exit())
 	if err == nil { // only now have the daemons read all directories
@@ -163,8 +164,8 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		return err
 	}
 	if asJSON {
-		return errors.Join(err, printJSON(p.stdout, r))
+		return errors.Join(err, report.JSON(p.stdout, r))
 	}
-	printWarmed(p.stdout, r, since)
+	report.Warmed(p.stdout, r, since)
 	return err
 }

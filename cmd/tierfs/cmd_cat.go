@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/cat"
@@ -263,7 +264,7 @@ func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*ca
 		o.Past = r.past[name]
 		s, result, err := cat.Select(ctx, c, o)
 		if err != nil {
-			printCatProblems(p.stderr, result, p.warn)
+			report.CatProblems(p.stderr, result, p.warn)
 			return nil, false, err
 		}
 		topics = append(topics, s)
@@ -322,9 +323,9 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 		s.Options.Count = left
 		result, err := s.Write(ctx, p.stdout)
 		if err == nil && r.past == nil {
-			printCatEnds(p.stderr, s.Options.Topic, result)
+			report.CatEnds(p.stderr, s.Options.Topic, result)
 		}
-		printCatProblems(p.stderr, result, p.warn)
+		report.CatProblems(p.stderr, result, p.warn)
 		complete = complete && result.Complete()
 		left -= result.Counted
 		reachedCount := r.Count > 0 && left == 0

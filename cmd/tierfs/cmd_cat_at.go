@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/cat"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
@@ -46,7 +47,7 @@ func (p *program) returnToPoint(ctx context.Context, c *catalog.Catalog, r *catR
 		}
 		r.past[name] = one
 	}
-	fmt.Fprintf(p.stderr, "the logs are those of the recovery point of %s\n", savedAt(past.At))
+	fmt.Fprintf(p.stderr, "the logs are those of the recovery point of %s\n", report.SavedAt(past.At))
 	for _, text := range slices.Concat(past.Incomplete, past.Notes) {
 		p.warn(text)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/cat"
 	"github.com/tierfs/tierfs/internal/cat/schemas"
 	"github.com/tierfs/tierfs/internal/human"
@@ -99,7 +100,7 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*cat.
 		}
 		if byCluster[s.Cluster()] == nil {
 			source, result, err := p.readSchemas(ctx, r, s)
-			printCatProblems(p.stderr, result, p.warn)
+			report.CatProblems(p.stderr, result, p.warn)
 			if err != nil {
 				return false, err
 			}

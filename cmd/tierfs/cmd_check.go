@@ -12,6 +12,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/commands"
@@ -75,7 +76,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	addTopicFlag(cmd.Flags(), &topics, "with --from and without DIR, check only the topics that match `GLOB`")
 	cluster := cmd.Flags().String("cluster", "", "with --from and without DIR, check only the cluster with this `ID`")
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
-	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
+	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", report.FindingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.Flags().StringArrayVar(&keepLocal, "keep-local", nil,
@@ -133,9 +134,9 @@ func decisionsIn(dir string, keepLocal, keepObject []string) (decisions []check.
 // check prints the findings and repairs as they are made, and then the result.
 func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions, decisions []check.Decision) error {
 	if !show.all && !show.json {
-		what.Each = findingsPerKind
+		what.Each = report.FindingsPerKind
 	}
-	bar := newBar(p.stderr, "checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := report.NewBar(p.stderr, "checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	printEither := func(line admin.Line, text string) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		if show.json {
@@ -159,7 +160,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 			return p.checkMountedFlags(ctx, flags, client)
 		},
 		Report:   found,
-		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
+		Progress: func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) },
 	}
 	if show.repair {
 		run.Decisions = decisions
@@ -175,7 +176,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 	if show.json {
 		printLine(p.stdout, admin.Line{Checked: &result})
 	} else {
-		printChecked(p.advice.Writer(p.stdout), result, show.all, show.repair)
+		report.Checked(p.advice.Writer(p.stdout), result, show.all, show.repair)
 	}
 	if result.Findings > 0 {
 		return errFound

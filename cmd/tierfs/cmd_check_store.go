@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -43,10 +44,10 @@ func (p *program) checkStore(ctx context.Context, flags *settingFlags, o drill.O
 	if err != nil {
 		return err
 	}
-	bar := newBar(p.stderr, "checking partitions", progressbar.OptionShowBytes(false))
+	bar := report.NewBar(p.stderr, "checking partitions", progressbar.OptionShowBytes(false))
 	o.Progress = func(done, total, bytes int64) {
 		bar.Describe(fmt.Sprintf("checking partitions (%s so far)", human.Size(bytes)))
-		showProgress(bar, done, total)
+		report.ShowProgress(bar, done, total)
 	}
 	var result *drill.Report
 	err = storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
@@ -62,8 +63,8 @@ func (p *program) checkStore(ctx context.Context, flags *settingFlags, o drill.O
 		err = errors.New(result.Error)
 	}
 	if asJSON {
-		return errors.Join(err, printJSON(p.stdout, result))
+		return errors.Join(err, report.JSON(p.stdout, result))
 	}
-	printDrill(p.advice.Writer(p.stdout), result)
+	report.Drill(p.advice.Writer(p.stdout), result)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/doctor"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 )
 
@@ -51,7 +52,7 @@ cluster's state from Kafka once. The exit status is 1 if there is an ERROR.`,
 func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr error, bundle string) error {
 	found := doctor.Diagnose(ctx, c, settingsErr, p.runDir)
 	var text bytes.Buffer
-	printDiagnoses(io.MultiWriter(&text, p.advice.Writer(p.stdout)), found)
+	report.Diagnoses(io.MultiWriter(&text, p.advice.Writer(p.stdout)), found)
 	if bundle != "" {
 		b := doctor.Bundle{Settings: c, RunDir: p.runDir, Report: text.Bytes(), Version: versionText}
 		if err := b.Write(ctx, bundle); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 )
 
@@ -69,18 +70,18 @@ func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []stri
 	if err != nil {
 		return err
 	}
-	bar := newBar(p.stderr, "reading segments", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := report.NewBar(p.stderr, "reading segments", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	result, err := estimate.ForSettings(ctx, dirs, c, warnings, func(done, total int64) {
-		showProgress(bar, done, total)
+		report.ShowProgress(bar, done, total)
 	})
 	_ = bar.Finish() // an error means that the terminal is gone
 	if err != nil {
 		return err
 	}
 	if asJSON {
-		err = printJSON(p.stdout, result)
+		err = report.JSON(p.stdout, result)
 	} else {
-		err = printEstimate(p.stdout, result, c)
+		err = report.Estimate(p.stdout, result, c)
 	}
 	if n := len(result.Unreadable); n > 0 && err == nil {
 		return fmt.Errorf("the estimate leaves out %s that could not be read, such as %s; run the command as the broker's user if permissions are the cause",

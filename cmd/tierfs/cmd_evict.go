@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -52,13 +53,13 @@ With --dry-run, predicted failures do not change the exit status.`
 
 func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) error {
 	o.Topic = o.topics.Encode()
-	bar := newBar(p.stderr, "evicting")
+	bar := report.NewBar(p.stderr, "evicting")
 	step := func(s admin.EvictStep) {
 		if s.Why != "" {
 			_ = bar.Clear() // an error means that the terminal is gone
 			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, health.ReasonLabel(s.Why))
 		}
-		showProgress(bar, s.Done, s.Total)
+		report.ShowProgress(bar, s.Done, s.Total)
 	}
 	eviction := ctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}
 	result, err := acrossTakeovers(p, bar, func() (admin.EvictResult, error) { return eviction.Run(ctx, c) })
@@ -69,10 +70,10 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) er
 	if err == nil && result.ManifestsPending {
 		p.warn("the manifests could not be written, so cat, topics, attach and restore may not find new partitions yet; the daemon keeps retrying")
 	}
-	explained := explainEviction(result, o.dryRun)
+	explained := report.ExplainEviction(result, o.dryRun)
 	if o.json {
-		return errors.Join(err, printJSON(p.stdout, explained))
+		return errors.Join(err, report.JSON(p.stdout, explained))
 	}
-	printEvicted(p.stdout, explained)
+	report.Evicted(p.stdout, explained)
 	return err
 }

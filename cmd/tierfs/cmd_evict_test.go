@@ -11,10 +11,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-func stayedSegments(r evictReport) map[string]int64 {
+func stayedSegments(r report.Eviction) map[string]int64 {
 	counts := map[string]int64{}
 	for _, s := range r.Stayed {
 		counts[s.Reason] = s.Segments
@@ -36,12 +37,12 @@ func TestEvictExplains(t *testing.T) {
 	if out := w.must("evict", "--all", "--dry-run", w.backingDir); !strings.Contains(out, "would evict 2 segments") {
 		t.Errorf("got %s", out)
 	}
-	plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.backingDir)
+	plan, _ := decoded[report.Eviction](w, 0, "evict", "--all", "--dry-run", w.backingDir)
 	if n := w.status().Segments["remote"]; n != 0 || !plan.DryRun {
 		t.Errorf("a dry run has evicted %d segments: %+v", n, plan)
 	}
-	done, _ := decoded[evictReport](w, 0, "evict", "--all", w.backingDir)
-	for _, r := range []evictReport{plan, done} {
+	done, _ := decoded[report.Eviction](w, 0, "evict", "--all", w.backingDir)
+	for _, r := range []report.Eviction{plan, done} {
 		diff := cmp.Diff(map[string]int64{"active": 1, "recovery point": 1}, stayedSegments(r))
 		if diff != "" || r.Evicted != 2 || r.Uploaded+r.UploadedBefore != 3 {
 			t.Errorf("%+v\n%s", r, diff)
@@ -63,11 +64,11 @@ func TestEvictFailsWithItsUploads(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(w.backingDir, "orders-0/00000000000000000040.log"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	r, stderr := decoded[evictReport](w, 1, "evict", "--all", w.backingDir)
+	r, stderr := decoded[report.Eviction](w, 1, "evict", "--all", w.backingDir)
 	if stayedSegments(r)["upload fails"] != 1 || r.Cause == "" || !strings.Contains(stderr, r.Cause) {
 		t.Errorf("%+v: %s", r, stderr)
 	}
-	if plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.backingDir); plan.Evicted != 0 {
+	if plan, _ := decoded[report.Eviction](w, 0, "evict", "--all", "--dry-run", w.backingDir); plan.Evicted != 0 {
 		t.Errorf("%+v", plan)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
@@ -114,10 +115,10 @@ func (r *gcRequest) setVolume(args []string) error {
 
 // showSteps makes the options show a progress bar, and returns it.
 func (r *gcRequest) showSteps(o *gc.Options) *progressbar.ProgressBar {
-	bar := newBar(r.p.stderr, "reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := report.NewBar(r.p.stderr, "reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
-		showProgress(bar, done, max(total, done+1))
+		report.ShowProgress(bar, done, max(total, done+1))
 	}
 	return bar
 }
@@ -131,7 +132,7 @@ func (r *gcRequest) list(ctx context.Context, o gc.Options, location string) err
 	if len(volumes) == 0 {
 		return catalog.NoVolumesError(location, o.Prefix)
 	}
-	return printGCList(r.p.stdout, location, volumes, r.p.advice)
+	return report.GCList(r.p.stdout, location, volumes, r.p.advice)
 }
 
 // remove shows the objects of the volume, and deletes them if the request has --yes.
@@ -139,8 +140,8 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 	bar := r.showSteps(&o)
 	stopCountdown := func() {}
 	o.Waiting = func(uploads int, until time.Time) {
-		printGCWaiting(r.p.stderr, uploads, until)
-		stopCountdown = startCountdown(r.p.stderr, isTerminal(r.p.stderr), until)
+		report.GCWaiting(r.p.stderr, uploads, until)
+		stopCountdown = report.StartCountdown(r.p.stderr, report.IsTerminal(r.p.stderr), until)
 	}
 	showStep := o.Progress
 	o.Progress = func(step string, done, total int64) {
@@ -151,7 +152,7 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 	show := func(plan *gc.Plan) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		fmt.Fprintf(r.p.stdout, "store: %s\n", location)
-		printGCPlan(r.p.stdout, plan)
+		report.GCPlan(r.p.stdout, plan)
 	}
 	plan, shared, err := gc.Remove(ctx, o, gc.Request{Target: r.Target, Location: location, Delete: r.yes, Show: show, ConfirmGone: r.confirmGone})
 	stopCountdown()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -58,7 +59,7 @@ public key. The command never overwrites a file, and does not use the store.`,
 			case err != nil:
 				return err
 			case asJSON:
-				return printJSON(p.stdout, map[string]string{"file": args[0], "recipient": recipient})
+				return report.JSON(p.stdout, map[string]string{"file": args[0], "recipient": recipient})
 			}
 			fmt.Fprintf(p.stderr, "wrote %s; keep a copy on another machine, because encrypted data is lost without it\n", args[0])
 			_, err = fmt.Fprintln(p.stdout, recipient)
@@ -190,9 +191,9 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 	case len(keys) == 0:
 		return errors.New("the store has no encryption keys; the first mount with an identity creates one")
 	case asJSON:
-		err = printJSON(p.stdout, map[string]any{"keys": keys})
+		err = report.JSON(p.stdout, map[string]any{"keys": keys})
 	default:
-		err = printKeys(p.stdout, keys, p.advice.Complete(done))
+		err = report.Keys(p.stdout, keys, p.advice.Complete(done))
 	}
 	if note := keystore.RecoveryNote(keys); note != "" {
 		fmt.Fprintln(p.stderr, "note: "+p.advice.Complete(note))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 )
 
@@ -18,10 +19,10 @@ func keysRescueCommand(p *program) *cobra.Command {
 			case err != nil:
 				return err
 			case asJSON:
-				return printJSON(p.stdout, result)
+				return report.JSON(p.stdout, result)
 			}
 			p.adviseFor(ctx, c)
-			_, err = fmt.Fprint(p.stdout, p.advice.Complete(rescueAdvice(result)))
+			_, err = fmt.Fprint(p.stdout, p.advice.Complete(report.RescueAdvice(result)))
 			return err
 		})
 	cmd.Long = `Use this command if a mount's identity file is lost while its daemon is still running. First create

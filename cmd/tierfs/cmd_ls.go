@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -51,11 +52,11 @@ func (p *program) ls(ctx context.Context, path string, asJSON bool) error {
 	case err != nil:
 		return err
 	case list.IsPartition && asJSON:
-		return printJSON(p.stdout, list.Segments)
+		return report.JSON(p.stdout, list.Segments)
 	case list.IsPartition:
-		return printSegments(p.stdout, list.Segments)
+		return report.Segments(p.stdout, list.Segments)
 	case asJSON:
-		return printJSON(p.stdout, list.Partitions)
+		return report.JSON(p.stdout, list.Partitions)
 	}
-	return printPartitions(p.stdout, list.Partitions)
+	return report.Partitions(p.stdout, list.Partitions)
 }

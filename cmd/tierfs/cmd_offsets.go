@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/inventory"
@@ -89,17 +90,17 @@ func (p *program) listOffsets(ctx context.Context, in catalog.Options, location 
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", location, err)
 	}
-	heading := fmt.Sprintf("the offsets of cluster %s, as saved %s", printable(saved.Cluster), savedAt(saved.Captured))
+	heading := fmt.Sprintf("the offsets of cluster %s, as saved %s", report.Printable(saved.Cluster), report.SavedAt(saved.Captured))
 	switch {
 	case r.json:
-		err = printJSON(p.stdout, saved)
+		err = report.JSON(p.stdout, saved)
 	case r.csv:
 		fmt.Fprintln(p.stderr, heading)
 		err = p.printReset(saved)
 		saved.Problems = append(saved.Problems, saved.ResetProblems...)
 	default:
 		fmt.Fprintln(p.stdout, heading)
-		err = printOffsetsTable(p.stdout, saved.Offsets)
+		err = report.OffsetsTable(p.stdout, saved.Offsets)
 	}
 	for _, text := range saved.Problems {
 		p.warn(text)
@@ -112,12 +113,12 @@ func (p *program) listOffsets(ctx context.Context, in catalog.Options, location 
 
 // printReset prints the CSV, and how it differs from the saved offsets.
 func (p *program) printReset(saved *inventory.Offsets) error {
-	printResetChanges(p.stderr, saved)
+	report.ResetChanges(p.stderr, saved)
 	offsets := saved.Reset()
 	if len(offsets) == 0 {
 		return errors.New("there is nothing to reset, because all these topics are deleted; attach them first")
 	}
-	offsets, problems := csvRows(offsets, isTerminal(p.stdout))
+	offsets, problems := report.CSVRows(offsets, report.IsTerminal(p.stdout))
 	saved.Problems = append(saved.Problems, problems...)
-	return printOffsetsCSV(p.stdout, offsets)
+	return report.OffsetsCSV(p.stdout, offsets)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
@@ -35,7 +36,7 @@ The exit status is 1 if an operation fails. docs/reference/stores.md lists the r
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return storeconn.Probe(ctx, c, func(r storeconn.ProbeResult) error { return printProbe(p.stdout, r) })
+			return storeconn.Probe(ctx, c, func(r storeconn.ProbeResult) error { return report.Probe(p.stdout, r) })
 		})
 	}
 	return cmd

@@ -10,6 +10,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
@@ -84,13 +85,13 @@ func realignCommand(p *program) *cobra.Command {
 }
 
 func (p *program) realign(ctx context.Context, r realignRequest) error {
-	bar := newBar(p.stderr, "comparing partitions", progressbar.OptionShowBytes(false))
-	r.Progress = func(done, total int64) { showProgress(bar, done, total) }
+	bar := report.NewBar(p.stderr, "comparing partitions", progressbar.OptionShowBytes(false))
+	r.Progress = func(done, total int64) { report.ShowProgress(bar, done, total) }
 	var printing sync.Mutex
 	r.Step = func(text string) {
 		printing.Lock()
 		defer printing.Unlock()
-		fmt.Fprintln(p.stderr, progressPrefix+printable(text))
+		fmt.Fprintln(p.stderr, report.ProgressPrefix+report.Printable(text))
 	}
 	do := realign.Preview
 	if r.yes {
@@ -110,10 +111,10 @@ func (p *program) realign(ctx context.Context, r realignRequest) error {
 		}
 	}
 	if len(result.Uncompared) > 0 {
-		p.warn(uncomparedText(result.Uncompared))
+		p.warn(report.UncomparedText(result.Uncompared))
 	}
 	if r.json {
-		return cmp.Or(err, printJSON(p.stdout, result), leftOut)
+		return cmp.Or(err, report.JSON(p.stdout, result), leftOut)
 	}
-	return cmp.Or(err, printRealignment(p.stdout, result, r.yes), leftOut)
+	return cmp.Or(err, report.Realignment(p.stdout, result, r.yes), leftOut)
 }

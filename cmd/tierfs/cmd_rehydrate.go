@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
@@ -64,7 +65,7 @@ this includes topics that are created later. --off requires MOUNTPOINT.`
 }
 
 func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.RehydrateRequest, asJSON bool) error {
-	bar := newBar(p.stderr, "rehydrating")
+	bar := report.NewBar(p.stderr, "rehydrating")
 	result, err := acrossTakeovers(p, bar, func() (admin.RehydrateResult, error) {
 		update, stop := p.showRehydration(bar)
 		defer stop()
@@ -76,14 +77,14 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: rehydrated segments stay local%s; run the command again to continue",
-				when2(what.Off, ", and tiering stays off where the command has already turned it off"))
+				when(what.Off, ", and tiering stays off where the command has already turned it off"))
 		}
 		return err
 	}
 	if asJSON {
-		err = printJSON(p.stdout, result)
+		err = report.JSON(p.stdout, result)
 	} else {
-		err = printRehydrated(p.stdout, result, what.Off)
+		err = report.Rehydrated(p.stdout, result, what.Off)
 	}
 	if filter := config.DecodeTopicFilter(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
 		err = errors.Join(err, ctl.CheckTopics(ctx, filter, p.warn, c))
@@ -121,7 +122,7 @@ func (p *program) showRehydration(bar *progressbar.ProgressBar) (update func(adm
 				if !ok {
 					return
 				}
-				showProgress(bar, s.Done, s.Total)
+				report.ShowProgress(bar, s.Done, s.Total)
 				if s.Done > most { // a retry that fails at the same offset is no progress
 					most = s.Done
 					what = "data from the store; `tierfs status` has the details"

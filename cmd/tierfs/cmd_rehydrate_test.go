@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 )
 
@@ -30,7 +31,7 @@ func TestRehydrateSaysWhatItWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		p := &program{stderr: &out}
-		update, stop := p.showRehydration(newBar(io.Discard, "test"))
+		update, stop := p.showRehydration(report.NewBar(io.Discard, "test"))
 		time.Sleep(16 * time.Second)
 		for _, done := range []int64{0, 1, 2, 3, 0, 3} { // the last two are a retry, which is no progress
 			update(admin.Progress{Done: done, Total: 9})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 )
 
@@ -51,9 +52,9 @@ func (p *program) reload(ctx context.Context, c *admin.Client, restart, asJSON b
 		restartErr = p.restartDaemon(ctx, c, &result)
 	}
 	if asJSON {
-		err = printJSON(p.stdout, result)
+		err = report.JSON(p.stdout, result)
 	} else {
-		err = printReloaded(p.stdout, result)
+		err = report.Reloaded(p.stdout, result)
 	}
 	if err := errors.Join(restartErr, err); err != nil {
 		return err

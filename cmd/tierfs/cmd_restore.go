@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
@@ -145,29 +146,29 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 	out = r.p.advice.Writer(out)
 	printed := 0
 	r.Begin = func(notes []string) { // warn of possible data loss before the restore starts
-		printNotes(out, notes...)
+		report.Notes(out, notes...)
 		printed = len(notes)
 	}
 	step := "restoring"
 	if r.DryRun {
 		step = "reading"
 	}
-	bar := newBar(r.p.stderr, step, progressbar.OptionShowBytes(false))
-	r.Progress = func(done, total int64) { showProgress(bar, done, total) }
+	bar := report.NewBar(r.p.stderr, step, progressbar.OptionShowBytes(false))
+	r.Progress = func(done, total int64) { report.ShowProgress(bar, done, total) }
 	r.Prepared = func(result restore.Result) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		for _, line := range result.Lost {
 			fmt.Fprintln(out, "not in the store: "+line)
 		}
-		printNotes(out, result.Notes[printed:]...)
+		report.Notes(out, result.Notes[printed:]...)
 	}
 	restored, err := r.Run(ctx, c)
 	err = errors.Join(err, bar.Exit())
 	if restored.Finished {
-		printRestored(out, &r.Restore, restored, c.Encryption, err == nil || errors.Is(err, restore.ErrNoOffsets))
+		report.Restored(out, &r.Restore, restored, c.Encryption, err == nil || errors.Is(err, restore.ErrNoOffsets))
 	} else {
 		for _, f := range catalog.Losses(restored.Findings) {
-			printNotes(out, f.String())
+			report.Notes(out, f.String())
 		}
 	}
 	if restored.KeyCopyErr != nil {
@@ -197,5 +198,5 @@ func (r *restoreRequest) list(ctx context.Context, c *config.Config) error {
 	if r.asJSON {
 		return json.NewEncoder(r.p.stdout).Encode(volumes)
 	}
-	return printVolumes(r.p.stdout, volumes)
+	return report.Volumes(r.p.stdout, volumes)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/daemon"
 	"github.com/tierfs/tierfs/internal/human"
@@ -85,15 +86,15 @@ func checkSelection(what ctl.SeedSelection) error {
 }
 
 func (p *program) seed(ctx context.Context, point string, what ctl.SeedSelection) error {
-	bar := newBar(p.stderr, "seeding", progressbar.OptionShowBytes(false))
-	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
+	bar := report.NewBar(p.stderr, "seeding", progressbar.OptionShowBytes(false))
+	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { report.ShowProgress(bar, s.Done, s.Total) })
 	err = errors.Join(err, bar.Exit())
 	if len(result.Partitions)+len(result.Present) > 0 {
 		if client, err := ctl.Connect(p.runDir, point); err == nil {
 			p.adviseFor(ctx, client)
 		}
 		p.advice.Plan = what.Plan
-		return errors.Join(printSeeded(p.advice.Writer(p.stdout), result, what.DryRun), err)
+		return errors.Join(report.Seeded(p.advice.Writer(p.stdout), result, what.DryRun), err)
 	}
 	if err == nil {
 		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/human"
@@ -163,7 +164,7 @@ func (p *program) servedPoint(ctx context.Context, c *catalog.Catalog, r *serveR
 		past.Topics[name] = topic
 	}
 
-	fmt.Fprintf(p.stderr, "the logs are those of the recovery point of %s\n", savedAt(point.At))
+	fmt.Fprintf(p.stderr, "the logs are those of the recovery point of %s\n", report.SavedAt(point.At))
 	for _, text := range slices.Concat(point.Incomplete, point.Notes) {
 		p.warn(text)
 	}

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
+	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/metrics/status"
 
 	"github.com/spf13/cobra"
-
-	"github.com/tierfs/tierfs/internal/admin"
 )
 
 // watchInterval is the refresh interval of --watch.
@@ -84,18 +84,18 @@ func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptio
 	}
 	switch {
 	case o.json && o.check:
-		err = printJSON(p.stdout, s.Problems)
+		err = report.JSON(p.stdout, s.Problems)
 	case o.json && s.Restricted: // a figure of zero would look like a fault
-		err = printJSON(p.stdout, map[string]any{
+		err = report.JSON(p.stdout, map[string]any{
 			"restricted": true, "problems": s.Problems, "stale_seconds": s.StaleSeconds, "version": s.Version, "mountpoint": s.Mountpoint,
 		})
 	case o.json:
-		err = printJSON(p.stdout, s)
+		err = report.JSON(p.stdout, s)
 	case o.check, s.Restricted:
-		printProblems(p.stdout, &s, time.Now())
+		report.Problems(p.stdout, &s, time.Now())
 	default:
-		printProblems(p.stdout, &s, time.Now())
-		err = printStatus(p.stdout, &s)
+		report.Problems(p.stdout, &s, time.Now())
+		err = report.Status(p.stdout, &s)
 	}
 	if o.check && err == nil && hasErrors(s.Problems) {
 		return errFound
@@ -110,7 +110,7 @@ func (p *program) watch(ctx context.Context, interval time.Duration, show func()
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
-		if isTerminal(p.stdout) {
+		if report.IsTerminal(p.stdout) {
 			fmt.Fprint(p.stdout, clearScreen)
 		}
 		if err := show(); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
@@ -88,11 +89,11 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 	}
 	switch {
 	case o.json && o.check:
-		err = printJSON(p.stdout, problems)
+		err = report.JSON(p.stdout, problems)
 	case o.json:
-		err = printJSON(p.stdout, r)
+		err = report.JSON(p.stdout, r)
 	default:
-		err = printClusters(p.stdout, r, location, o.check)
+		err = report.Clusters(p.stdout, r, location, o.check)
 	}
 	isError := func(p overview.Problem) bool { return p.Severity == status.SeverityError }
 	if o.check && err == nil && slices.ContainsFunc(problems, isError) {

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
@@ -87,7 +88,7 @@ func TestStatusOfALostCluster(t *testing.T) {
 		must(t, err)
 
 		var out strings.Builder
-		must(t, printClusters(&out, read, "the store", false))
+		must(t, report.Clusters(&out, read, "the store", false))
 		text := strings.Join(strings.Fields(out.String()), " ")
 		advisesAttach := strings.Contains(text, "tierfs attach --from STORE --cluster C")
 		countsDeadDisks := strings.Contains(text, "unknown used") || strings.Contains(text, "log size")

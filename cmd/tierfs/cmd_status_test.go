@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/human"
@@ -28,7 +29,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
-		err := printStatus(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(volume.ReasonActive): 1 << 30}})
+		err := report.Status(&out, &status.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(volume.ReasonActive): 1 << 30}})
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/inventory"
@@ -94,8 +95,8 @@ docs/backup.md.`,
 }
 
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
-	bar := newBar(p.stderr, "reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	progress := func(done, total int64) { showProgress(bar, done, total) }
+	bar := report.NewBar(p.stderr, "reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	progress := func(done, total int64) { report.ShowProgress(bar, done, total) }
 	o := inventory.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
 	o.History = what.history
 	o.Advice = p.advice
@@ -116,9 +117,9 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	case err != nil:
 		return fmt.Errorf("%s: %w", location, err)
 	case what.json:
-		err = printJSON(p.stdout, result)
+		err = report.JSON(p.stdout, result)
 	default:
-		err = printTopicReport(p.advice.Writer(p.stdout), location, result)
+		err = report.Topics(p.advice.Writer(p.stdout), location, result)
 	}
 	switch n := result.Problems(); {
 	case err != nil:

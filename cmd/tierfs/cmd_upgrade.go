@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/human"
 )
@@ -20,7 +21,7 @@ func upgradeCommand(p *program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			printUpgraded(p.stdout, result)
+			report.Upgraded(p.stdout, result)
 			return nil
 		})
 	cmd.Long = `Replace the daemon of a running mount with the binary that runs this command. The broker keeps its
@@ -64,7 +65,7 @@ func (p *program) upgradeAll(ctx context.Context) error {
 			failed = errFound
 			return
 		}
-		printUpgraded(p.stdout, result)
+		report.Upgraded(p.stdout, result)
 	})
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
@@ -49,14 +50,14 @@ func TestColdReadIsNoHit(t *testing.T) {
 func TestEvictCountsSharedSegments(t *testing.T) {
 	first := newClusterWorld(t, 1)
 	first.mount()
-	own, _ := decoded[evictReport](first, 0, "evict", "--all", first.backingDir)
+	own, _ := decoded[report.Eviction](first, 0, "evict", "--all", first.backingDir)
 	if own.Uploaded+own.UploadedBefore != own.Evicted {
 		t.Errorf("the first replica: %+v", own)
 	}
 	second := newClusterWorld(t, 2)
 	second.store = first.store
 	second.mount()
-	r, _ := decoded[evictReport](second, 0, "evict", "--all", second.backingDir)
+	r, _ := decoded[report.Eviction](second, 0, "evict", "--all", second.backingDir)
 	if r.Uploaded != 0 || r.UploadedBytes != 0 || r.Shared+r.UploadedBefore != own.Evicted {
 		t.Errorf("the second replica: %+v", r)
 	}

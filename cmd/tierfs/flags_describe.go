@@ -53,7 +53,7 @@ func settingPlaceholder(path string) string {
 
 // describeFlag returns a flag as it is typed, and its description.
 func describeFlag(f *pflag.Flag) (term, text string) {
-	term = when2(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name
+	term = when(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name
 	if f.NoOptDefVal != "" { // a switch, which needs no value
 		return term, f.Usage
 	}

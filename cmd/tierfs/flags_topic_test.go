@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 )
 
 // Evict and rehydrate act on the topics of all patterns, and report a pattern that matches nothing.
@@ -27,7 +29,7 @@ func TestRepeatedTopic(t *testing.T) {
 			t.Errorf("%q have evicted segments, want %q", got, want)
 		}
 	}
-	if plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", "--topic", "c*", "--topic", "views", w.backingDir); plan.Evicted != 6 {
+	if plan, _ := decoded[report.Eviction](w, 0, "evict", "--all", "--dry-run", "--topic", "c*", "--topic", "views", w.backingDir); plan.Evicted != 6 {
 		t.Errorf("the dry run: %+v", plan)
 	}
 	w.must("evict", "--all", "--topic", "c*", "--topic", "views", w.backingDir)

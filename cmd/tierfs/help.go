@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -38,7 +39,7 @@ func printUsage(cmd *cobra.Command) error {
 	fmt.Fprintln(w, "\nFlags:")
 	for _, f := range visibleFlags(cmd) {
 		term, text := describeFlag(f)
-		for _, line := range wrapText(text, flagTextWidth) {
+		for _, line := range report.WrapText(text, flagTextWidth) {
 			fmt.Fprintf(w, "  %s\t%s\n", term, line)
 			term = ""
 		}
@@ -142,8 +143,8 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q; `%s` lists the commands", args[0], helpLine(cmd))
 }
 
-// when2 returns text if the condition is true, and "" otherwise.
-func when2(condition bool, text string) string {
+// when returns text if the condition is true, and "" otherwise.
+func when(condition bool, text string) string {
 	if condition {
 		return text
 	}

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 )
 
 func replaceFile(t *testing.T, name string, content []byte) {
@@ -62,5 +64,5 @@ const (
 
 // withoutProgress removes the progress lines, which a command prints if the machine is slow.
 func withoutProgress(stderr string) string {
-	return regexp.MustCompile(`(?m)^`+progressPrefix+`.*\n`).ReplaceAllString(stderr, "")
+	return regexp.MustCompile(`(?m)^`+report.ProgressPrefix+`.*\n`).ReplaceAllString(stderr, "")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/cmd/tierfs/bench"
 	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
@@ -30,7 +31,7 @@ func TestJSONReports(t *testing.T) {
 	var lines []string
 	for name, value := range map[string]any{
 		"attach": attach.Report{}, "attach-generate": attach.Proposal{}, "bench": bench.Report{}, "drill": drill.Report{},
-		"estimate": estimate.Result{}, "evict": evictReport{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
+		"estimate": estimate.Result{}, "evict": report.Eviction{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
 		"realign": realign.Report{}, "restore": restoreReport{}, "status": status.Status{}, "status-cluster": overview.Report{},
 		"stream": admin.Line{}, "topics": inventory.Report{},
 	} {
@@ -52,7 +53,7 @@ func TestJSONReports(t *testing.T) {
 // jsonFields returns the path and the type of each value in the JSON of t. A question mark follows the type
 // of an optional value.
 func jsonFields(path string, t reflect.Type, optional bool) (lines []string) {
-	line := func(kind string) []string { return []string{path + " " + kind + when2(optional, "?")} }
+	line := func(kind string) []string { return []string{path + " " + kind + when(optional, "?")} }
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		return jsonFields(path, t.Elem(), optional)

@@ -1,10 +1,11 @@
 // Command tierfs mounts a log broker's data directory with tiered storage, and inspects and
 // controls the mounts of this machine.
 //
-// This package only parses flags and prints results. Each command is in a file cmd_NAME.go, whose
-// function NAMECommand builds it. `tierfs mount` runs package daemon. The other commands send
-// requests to a daemon over its control socket (packages admin and ctl), or work directly on a
-// backing directory or a store (internal/recovery and internal/catalog).
+// This package only parses flags, makes the call, and chooses the exit status. Each command is in a
+// file cmd_NAME.go, whose function NAMECommand builds it. Package report prints all results that are
+// longer than a line. `tierfs mount` runs package daemon. The other commands send requests to a daemon
+// over its control socket (packages admin and ctl), or work directly on a backing directory or a store
+// (internal/recovery and internal/catalog).
 //
 // The exit status is 0 on success, 1 if the command failed or found a problem, and 2 for a usage
 // error. An error is printed as one line on stderr.
@@ -40,12 +41,12 @@ func main() {
 	}
 	p.environ = p.starter.TakeFromEnv(p.environ)
 	err := p.run(context.Background(), os.Args[1:])
-	p.report(err)
+	p.printError(err)
 	os.Exit(exitStatus(err))
 }
 
-// report prints the error of a failed command, unless the command has already printed it.
-func (p *program) report(err error) {
+// printError prints the error of a failed command, unless the command has already printed it.
+func (p *program) printError(err error) {
 	var childErr *human.ChildError
 	if err == nil || errors.Is(err, errFound) || errors.As(err, &childErr) {
 		return

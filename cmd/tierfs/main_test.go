@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/status"
@@ -103,7 +104,7 @@ func TestPrintStatus(t *testing.T) {
 		Topics:       []status.Topic{{Name: "orders", Partitions: 3, Segments: map[string]int64{"active": 3, "remote": 4}, RemoteBytes: 1 << 30, Why: "compaction"}},
 	}
 	var out bytes.Buffer
-	if err := printStatus(&out, &s); err != nil {
+	if err := report.Status(&out, &s); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

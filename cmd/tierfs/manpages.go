@@ -96,14 +96,14 @@ func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath
 func settingsPage() string {
 	page := settingsIntroduction
 	for _, k := range config.Keys() {
-		page += definition(k.Path+when2(k.Default != "", " = "+k.Default), k.Help)
+		page += definition(k.Path+when(k.Default != "", " = "+k.Default), k.Help)
 	}
 	return page + "# SEE ALSO\n**tierfs(8)**, **tierfs-config(8)**, **tierfs-reload(8)**\n"
 }
 
 // convertToMarkdown rewrites the plain texts of a command, and adds what only its man page says.
 func convertToMarkdown(c *cobra.Command) {
-	c.Long = asMarkdown(c.Long + when2(hasSettingFlags(c), "\n\n"+settingFlagsNote))
+	c.Long = asMarkdown(c.Long + when(hasSettingFlags(c), "\n\n"+settingFlagsNote))
 	if c.HasAvailableSubCommands() {
 		c.Long += "\n\n# COMMANDS\n"
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -30,7 +31,7 @@ func TestSampleOfAStatus(t *testing.T) {
 	s.Problems = health.Problems(s, now)[:1] // the others are those of an empty status
 
 	var out strings.Builder
-	printProblems(&out, s, now)
+	report.Problems(&out, s, now)
 	wantSample(t, "operate.md", out.String())
 }
 

@@ -42,7 +42,7 @@ func (p *program) mountHelper(args []string) (status int) {
 	if err == nil {
 		err = h.run(p)
 	}
-	p.report(err)
+	p.printError(err)
 	return helperStatus(err)
 }
 
@@ -155,7 +155,7 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 			return human.Usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
 		case !sloppy:
 			near := nearestFlag(known, flag)
-			problem := human.WithAdvice("the option "+name+" is not known", when2(near != "", "did you mean "+near+"?"))
+			problem := human.WithAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
 			return human.Usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
 		}
 	}
@@ -201,6 +201,6 @@ func (p *program) unmountHelper(args []string) (status int) {
 	default:
 		err = ctl.UnmountAt(p.runDir, flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
 	}
-	p.report(err)
+	p.printError(err)
 	return helperStatus(err)
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -84,7 +85,7 @@ func TestLoggedErrorIsInTheStatus(t *testing.T) {
 func TestStatusSaysThatTheBackupIsOff(t *testing.T) {
 	for layout, want := range map[string]string{"kafka": "group offsets", "iggy": "not uploaded"} {
 		var out strings.Builder
-		must(t, printStatus(&out, &status.Status{Layout: layout}))
+		must(t, report.Status(&out, &status.Status{Layout: layout}))
 		_, row, _ := strings.Cut(out.String(), "\nbackup ")
 		row, _, _ = strings.Cut(row, "\n")
 		if !strings.Contains(row, "off") || !strings.Contains(row, want) || strings.Contains(row, "backup.enabled") != (layout == "kafka") {

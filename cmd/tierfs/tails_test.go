@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/objstore/dirstore"
@@ -45,7 +46,7 @@ func TestBackupText(t *testing.T) {
 		"unknown: records of the last 5s may be in no store": {State: "on", AgeSeconds: 5},
 		"only Kafka": {State: "unsupported", Error: "only Kafka"},
 	} {
-		if got := backupText(&status.Status{Backup: &b}); got != want {
+		if got := report.BackupText(&status.Status{Backup: &b}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
