@@ -46,6 +46,6 @@ func flusherCommand(p *program) *cobra.Command {
 func (p *program) daemonOptions() daemon.Options {
 	name, _ := buildVersion()
 	return daemon.Options{
-		Version: name, RunDir: p.runDir, Environ: p.environ, Stderr: p.stderr, Starter: &p.starter,
+		Version: name, RunDir: p.runDir, Environ: p.environ, Stderr: p.stderr, Starter: &p.starter, Start: daemon.Start,
 	}
 }

@@ -31,14 +31,6 @@ func openCacheDir(c *config.Config, root int) (int, error) {
 	return fd, nil
 }
 
-// warnOfCachePath logs a warning if the parent of the cache directory is missing, because that may
-// mean that a disk is not mounted.
-func warnOfCachePath(c *config.Config, log *slog.Logger) {
-	if _, err := os.Stat(filepath.Dir(c.Cache.Path)); errors.Is(err, os.ErrNotExist) && ownCachePath(c) == "" {
-		log.Warn("creating the missing parent directory of the cache; if a disk belongs there, mount it, and the cache moves to that disk", "cache.path", c.Cache.Path)
-	}
-}
-
 // claimCacheDir locks a cache directory, because two caches in the same directory would delete each
 // other's chunks. It refuses a directory that has another purpose.
 func claimCacheDir(c *config.Config, fd int) error {
@@ -53,16 +45,6 @@ func claimCacheDir(c *config.Config, fd int) error {
 		return nil
 	}
 	return preflight.CheckCacheContent(fd, c.Cache.Path)
-}
-
-// ownCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the
-// cache is elsewhere.
-func ownCachePath(c *config.Config) string {
-	relative, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
-	if !ok {
-		return ""
-	}
-	return relative
 }
 
 func makeCacheDir(c *config.Config, root int) (int, error) {

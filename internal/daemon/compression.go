@@ -20,7 +20,7 @@ const skipLogInterval = time.Minute
 // compressor decides whether an upload is compressed, and counts those that cannot be.
 type compressor struct {
 	settings *liveSettings
-	cores    int         // see process.cores
+	cores    int         // see process.Env.Cores
 	root     int         // the backing directory
 	diskFull func() bool // see reserve.Reserve.Full
 	metrics  *metrics.Upload

@@ -1,7 +1,11 @@
 package daemon
 
 import (
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 
 	"github.com/tierfs/tierfs/fs/pagecache"
 	"github.com/tierfs/tierfs/internal/daemon/lastknown"
@@ -32,10 +36,8 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.attachCommands = attach
 	api.clusterViewer = d.newClusterViewer()
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
-	api.unmounter = &unmounter{
-		mountpoint: d.cfg.Mount.Mountpoint, server: d.server,
-		flushers: []*pagecache.Flusher{d.flusher, d.guardFlusher}, finished: make(chan struct{}),
-	}
+	flushers := []*pagecache.Flusher{d.flusher, d.guardFlusher}
+	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flushers: flushers, finished: make(chan struct{})}
 	api.sampler = &sampler{
 		started: started, settings: d.settings, metrics: d.metrics,
 		cache: d.cache, volume: d.volume, server: d.server, log: d.log,
@@ -46,7 +48,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	}
 
 	api.volumeCommands = d.newVolumeCommands(api.keyMonitor)
-	api.upgrader = d.newUpgrader(api.keyMonitor)
+	api.upgrader = d.env.NewUpgrader(api.keyMonitor.checkBeforeUpgrade, flushers, d.server.Done())
 	api.reloader = d.newReloader(api.keyMonitor)
 
 	api.statusReporter = d.newStatusReporter(api)
@@ -65,25 +67,13 @@ func (d *daemon) newVolumeCommands(keys *keyMonitor) *volumeCommands {
 	}
 }
 
-func (d *daemon) newUpgrader(keys *keyMonitor) *upgrader {
-	return &upgrader{
-		keeper:    d.keeper,
-		environ:   d.options.Environ,
-		keys:      keys,
-		flushers:  []*pagecache.Flusher{d.flusher, d.guardFlusher},
-		unmounted: d.server.Done(),
-		log:       d.log,
-		requests:  make(chan upgrade),
-	}
-}
-
 func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 	return &reloader{
-		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
+		settings: d.settings, environ: d.env.Environ, keeper: d.keeper, log: d.log,
 		clusterID: func() string { return d.volume.Identity().Cluster },
 
 		// A reload changes these components.
-		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin,
+		level: d.env.Level, conn: d.conn, cache: d.cache, admin: d.admin,
 		rules: d.topics, keys: keys, lifecycle: d.lifecycle, pacers: &d.pacers,
 	}
 }
@@ -92,7 +82,7 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 func (d *daemon) newStatusReporter(api *controlAPI) *statusReporter {
 	r := &statusReporter{
 		// These do not change while the daemon runs.
-		version: d.options.Version, writes: d.writes, configFile: configFileOf(d.keeper),
+		version: d.env.Version, writes: d.writes, configFile: configFileOf(d.keeper),
 
 		settings: d.settings, reloader: api.reloader, keeper: d.keeper, table: d.table,
 		volume: d.volume, disk: &d.disk, topics: d.topics, background: d.background,
@@ -116,4 +106,19 @@ func (d *daemon) newHealthReporter(api *controlAPI) *healthReporter {
 		limits: &brokerLimits{volume: d.volume, rules: d.rules, connected: d.kafka != nil},
 		strays: &strayLister{table: d.volume.Table, kafka: d.kafka},
 	}
+}
+
+// ready returns nil if the mount serves reads and is allowed to tier. A store that is unreachable,
+// or has not confirmed the owner yet, does not make the mount unready, because the broker can still
+// serve its clients.
+func (d *daemon) ready() error {
+	select {
+	case <-d.server.Done():
+		return errors.New("unmounted")
+	default:
+	}
+	if err := d.volume.Owner.Err(); errors.Is(err, ownership.ErrNotOwner) {
+		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
+	}
+	return nil
 }

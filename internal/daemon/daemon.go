@@ -18,7 +18,6 @@ import (
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/crashpoint"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/daemon/replication"
@@ -38,25 +37,21 @@ import (
 
 // daemon opens the components of one mount, connects them, and closes them in reverse order.
 type daemon struct {
-	options  Options
-	cores    int            // see process.cores
+	env      Env
 	cfg      *config.Config // the same as settings.initial
 	settings *liveSettings
-	level    *slog.LevelVar
 	log      *slog.Logger
-	step     func(string) // see volume.Options.Step
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
 	clock    *clock.Clock
 	access   rootAccess
 
 	keeper         *supervisor.Keeper
-	supervisor     *supervisorLink
 	takeover       bool // this process took over a running mount
 	ended          bool // the mount is gone
 	decommissioned bool // the volume was removed from the store
 
-	// startDaemon sets these fields.
+	// open sets these fields.
 	sysWasReadOnly bool
 	flusher        *pagecache.Flusher
 	guardFlusher   *pagecache.Flusher // the guard's own, so that it never waits for another file's fsync
@@ -97,23 +92,34 @@ type daemon struct {
 	closers closerStack
 }
 
-// startDaemon mounts, or takes over a running mount.
+// Start implements [process.Options.Start].
+func Start(ctx context.Context, env Env, c *config.Config) (*Daemon, error) {
+	d, err := open(ctx, env, c)
+	if err != nil {
+		return nil, err
+	}
+	return &Daemon{
+		Server: d.server, Upgrader: d.api.upgrader, Describe: d.describe, Watch: d.watch,
+		Reload: d.api.reloader.hangup, Unmount: d.api.unmounter.detach, End: d.end,
+	}, nil
+}
+
+// open mounts, or takes over a running mount.
 //
 // A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
-func (p *process) startDaemon(ctx context.Context, keeper *supervisor.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+func open(ctx context.Context, env Env, c *config.Config) (_ *daemon, err error) {
+	keeper, log := env.Keeper, env.Log
 	d := &daemon{
-		clock: clock.New(clock.System),
-		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), options: p.Options,
-		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
-		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
+		env: env, cfg: c, settings: &liveSettings{initial: c}, log: log, keeper: keeper, takeover: keeper.Has(keptFuse),
+		clock: clock.New(clock.System), registry: prometheus.NewRegistry(),
 	}
 	d.rules = settings.NewRules(d.settings.current)
 	d.sysWasReadOnly = preflight.SysReadOnly()
-	d.flusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
 	d.closers.push(d.flusher.Close)
-	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
 	d.closers.push(d.guardFlusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -268,7 +274,7 @@ func (d *daemon) openCacheDir() (int, error) {
 // uses it.
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
-		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Daemon: &d.api, RunDir: d.env.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
 		Metrics: d.registry, MayList: d.access.mayList, Ready: d.ready, Log: d.log,
 	}
 	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
@@ -367,17 +373,6 @@ func (d *daemon) mount(ctx context.Context) error {
 	return nil
 }
 
-// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
-func raiseFileLimit(log *slog.Logger) {
-	limit, err := supervisor.RaiseFileLimit()
-	switch {
-	case err != nil:
-		log.Warn("cannot raise the open file limit", "err", err)
-	case limit < 65536:
-		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
-	}
-}
-
 // inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
 // previous daemon's descriptor, because the path leads into the mount.
 func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error) {
@@ -386,4 +381,26 @@ func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error)
 		return nil, err
 	}
 	return &preflight.BackingDir{FD: fd, Known: true}, nil
+}
+
+// checkLiveness acquires and releases the volume's locks, so it blocks if they are deadlocked.
+func (d *daemon) checkLiveness() {
+	d.volume.Ping()
+	if d.env.Step != nil {
+		d.env.Step("alive")
+	}
+}
+
+// describe returns the log line about a successful startup.
+func (d *daemon) describe() (message string, args []any) {
+	message, args = "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
+		"volume", d.volume.Owner.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+	if d.takeover {
+		message = "took the mount over"
+		args = append(args, "takeovers", d.table.Takeovers())
+	}
+	if d.writes.why != "" {
+		args = append(args, "because", d.writes.why)
+	}
+	return message, args
 }

@@ -67,9 +67,9 @@ func startupSettings(keeper *supervisor.Keeper, log *slog.Logger) (*config.Confi
 
 // dropFallback records that this daemon has started with its settings. The daemon must not accept
 // a reload yet, because that keeps its own fallback.
-func (d *daemon) dropFallback() {
-	err := errors.Join(d.keeper.Drop(keptFallback), d.keeper.Drop(keptTried))
+func (e Env) dropFallback() {
+	err := errors.Join(e.Keeper.Drop(keptFallback), e.Keeper.Drop(keptTried))
 	if err != nil {
-		d.log.Warn("the next daemon may return to earlier settings", "err", err)
+		e.Log.Warn("the next daemon may return to earlier settings", "err", err)
 	}
 }

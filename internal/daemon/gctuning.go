@@ -15,8 +15,8 @@ const (
 	// to 1.45 s, and costs 14 MiB of RSS.
 	minGarbage = 16 << 20
 
-	// gcTuneInterval is the time between two checks of the heap's size.
-	gcTuneInterval = 2 * time.Second
+	// GCTuneInterval is the time between two checks of the heap's size.
+	GCTuneInterval = 2 * time.Second
 )
 
 // collectorPercent returns the percentage for debug.SetGCPercent for a live heap of inUse bytes.
@@ -48,3 +48,7 @@ func tuneCollector(ctx context.Context, tick <-chan time.Time, scarce func() boo
 		}
 	}
 }
+
+// gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB,
+// and memory that tierfs uses is unavailable to the broker's page cache.
+const gcPercent = 25

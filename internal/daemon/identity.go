@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -106,4 +107,19 @@ func (m *keyMonitor) RescueKeys(ctx context.Context) (admin.RescuedKeys, error) 
 	m.log.Warn("gave a new identity access to the store keys", "recipients", recipients, "keys", rescued.Keys, "former_writers", rescued.Demoted)
 	result := admin.RescuedKeys{Keys: rescued.Keys, Recipients: recipients, LostWriters: rescued.Lost, FormerWriters: rescued.Demoted}
 	return result, m.checkIdentity(ctx)
+}
+
+// checkBeforeUpgrade returns an error if an upgrade would discard a key that this daemon has, that
+// the volume needs, and that cannot be loaded again.
+func (m *keyMonitor) checkBeforeUpgrade(ctx context.Context) error {
+	if slices.Contains(m.settings.current().Retention.AcceptRisks, identityLost) {
+		return nil
+	}
+
+	if err := m.checkIdentity(ctx); err != nil {
+		return fmt.Errorf("the running daemon may have the last copy of the encryption key, which an upgrade would discard: %w; "+
+			"do not unmount or restart, put the identity back, and run `tierfs reload`; if the daemon has never had the key, "+
+			"run `tierfs upgrade --skip-key-check`; see docs/reference/problems.md#identity-lost", err)
+	}
+	return nil
 }

@@ -42,7 +42,7 @@ func (d *daemon) serve() {
 	if d.takeover {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}
-	d.dropFallback()
+	d.env.dropFallback()
 	if d.takeover { // the broker is being served; most volumes then begin with a complete status
 		d.volume.Scanner.WaitBriefly()
 	}
@@ -85,7 +85,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.conn.Recheck(ctx) })
 	running.Go(func() { d.lifecycle.Run(ctx) })
 	running.Go(func() { d.memory.follow(ctx) })
-	running.Go(func() { tuneCollector(ctx, time.Tick(gcTuneInterval), d.memory.isLow) })
+	running.Go(func() { tuneCollector(ctx, time.Tick(GCTuneInterval), d.memory.isLow) })
 	if d.kafka != nil {
 		running.Go(func() { d.listenForPlans(ctx) })
 		running.Go(func() { d.kafka.Run(ctx) })

@@ -24,7 +24,7 @@ import (
 // reloader reads the settings again, and applies the changes to the running components.
 type reloader struct {
 	settings *liveSettings
-	options  Options
+	environ  []string
 	keeper   *supervisor.Keeper
 	log      *slog.Logger
 
@@ -50,7 +50,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	if err != nil {
 		return admin.Reloaded{}, err
 	}
-	read, err := settings.Load(config.Input{File: from.File, Env: r.options.Environ, Flags: from.Flags})
+	read, err := settings.Load(config.Input{File: from.File, Env: r.environ, Flags: from.Flags})
 	if err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", err)
 	}
@@ -99,25 +99,6 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	r.keys.reload(ctx, &result)
 	r.lifecycle.Recheck(ctx)
 	return result, err
-}
-
-// logSuspectSettings logs the settings that are valid but look like mistakes, and returns a line
-// for each.
-func logSuspectSettings(log *slog.Logger, c *config.Config) (lines []string) {
-	for _, suspect := range c.Warnings() {
-		log.Warn("a setting looks like a mistake", "setting", suspect)
-		lines = append(lines, suspect.Error())
-	}
-	return lines
-}
-
-func reloaded(changes []config.Change) (r admin.Reloaded) {
-	lists := map[config.Effect]*[]admin.ChangedSetting{config.AtOnce: &r.Applied, config.AtUpgrade: &r.AtUpgrade, config.AtMount: &r.AtMount}
-	for _, c := range changes {
-		list := lists[c.Effect]
-		*list = append(*list, admin.ChangedSetting{Key: c.Path, Value: c.To, Before: c.From})
-	}
-	return r
 }
 
 // apply switches the daemon to new settings. Only reopening the store can fail, so that step comes

@@ -54,7 +54,7 @@ func (r *reloader) settingsVersion() (version string, applied bool) {
 	if err != nil {
 		return err.Error(), false
 	}
-	c, err := config.Load(config.Input{File: from.File, Env: r.options.Environ, Flags: from.Flags})
+	c, err := config.Load(config.Input{File: from.File, Env: r.environ, Flags: from.Flags})
 	if err != nil {
 		return err.Error(), false
 	}

@@ -82,22 +82,6 @@ func countStart(keeper *supervisor.Keeper) (starts int64, first time.Time, err e
 	return info.Size() + 1, first, os.Chtimes(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), first, first)
 }
 
-// keptMemfd returns the named memfd that systemd or the supervisor keeps. It creates an empty memfd
-// if there is none.
-func keptMemfd(keeper *supervisor.Keeper, name string) (*os.File, error) {
-	if fd, ok := keeper.Take(name); ok {
-		return os.NewFile(uintptr(fd), name), nil
-	}
-	f, err := newMemfd(name, nil)
-	if err != nil {
-		return nil, err
-	}
-	if err := keeper.Put(name, int(f.Fd())); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
-
 // resetStarts resets the counter of countStart. It stores a missing counter now, because open but
 // unlinked files may fill the supervisor's store before the next crash.
 func resetStarts(keeper *supervisor.Keeper) error {

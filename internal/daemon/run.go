@@ -7,7 +7,9 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +32,9 @@ type Options struct {
 
 	// Starter is told when the mount serves reads. It must not be nil.
 	Starter *background.Starter
+	// Start mounts, or takes over the mount whose descriptors the keeper has. Its context ends if a
+	// signal aborts the startup.
+	Start func(context.Context, Env, *config.Config) (*Daemon, error)
 }
 
 // process is the state of this process that exists before a daemon has started.
@@ -169,4 +174,17 @@ func missingStoreHint(c *config.Config) string {
 		return ""
 	}
 	return fmt.Sprintf("; %s was taken as DIR, so write fs:%[1]s if it is the store", c.Mount.Source)
+}
+
+// nameThreads renames the threads that the kernel has named after /proc/self/exe or /proc/self/fd/N,
+// so that top, pgrep and perf show tierfs. A new thread inherits the name of its creator. A failure
+// affects only those tools.
+func nameThreads() {
+	paths, _ := filepath.Glob("/proc/self/task/*/comm") // the pattern is valid
+	for _, path := range paths {
+		name, err := os.ReadFile(path)
+		if rest := strings.Trim(string(name), "0123456789\n"); err == nil && (rest == "" || rest == "exe") {
+			_ = os.WriteFile(path, []byte("tierfs"), 0)
+		}
+	}
 }

@@ -2,8 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -11,6 +9,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/daemon/crashpoint"
 
 	"golang.org/x/sys/unix"
 
@@ -20,12 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/logging"
-	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
-
-// gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB,
-// and memory that tierfs uses is unavailable to the broker's page cache.
-const gcPercent = 25
 
 // MinProcs is the lowest default of GOMAXPROCS. Most threads are blocked in the kernel, waiting for
 // the next request. Unless another P is idle, the runtime takes the P away from such a thread, and
@@ -71,7 +66,12 @@ func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *confi
 	}()
 	advice := storeconn.Advice(c, human.Flag("--config", configFileOf(keeper)))
 	p.advice.Store(&advice)
-	d, err := p.startDaemon(starting, keeper, c, log)
+	link := &supervisorLink{keeper: keeper, environ: p.Environ, log: log}
+	env := Env{
+		Options: p.Options, Keeper: keeper, Log: log, Level: &p.level, Cores: p.cores,
+		Step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), link: link,
+	}
+	d, err := p.Start(starting, env, c)
 	if p.giveUp != nil {
 		p.giveUp.Stop()
 	}
@@ -81,7 +81,7 @@ func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *confi
 		return advice.CompleteError(err)
 	}
 	keeper.UseStandby(standbyAddress(c, p.Environ))
-	d.reportStarted()
+	d.reportStarted(link)
 	if err := p.Starter.Ready(keeper); err != nil {
 		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)
 	}
@@ -94,95 +94,75 @@ func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *confi
 		default: // a signal is already pending
 		}
 	}
-	return d.wait(ctx, signals, hangups)
+	return d.wait(ctx, link, signals, hangups)
 }
 
 // wait handles signals, upgrades and the loss of the supervisor until the mount is gone.
-func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) error {
+func (d *Daemon) wait(ctx context.Context, l *supervisorLink, signals, hangups <-chan os.Signal) error {
 	beating := make(chan struct{})
 	var beats sync.WaitGroup // also tracks reloads on SIGHUP
-	beats.Go(func() { d.supervisor.sendHeartbeats(beating, d.server.Alive) })
+	beats.Go(func() { l.sendHeartbeats(beating, d.Server.Alive) })
 	defer beats.Wait()
 	defer close(beating)
-	lost, done := d.keeper.Lost(), ctx.Done()
-	if d.keeper.Kind() == supervisor.None { // the supervisor died before Lost could report it
+	lost, done := l.keeper.Lost(), ctx.Done()
+	if l.keeper.Kind() == supervisor.None { // the supervisor died before Lost could report it
 		none := make(chan struct{})
 		close(none)
 		lost = none
 	}
 	var again, unmount <-chan time.Time
-	stop := stopRequest{unmount: d.api.unmounter.detach, log: d.log}
-	stopWatching := d.watch()
+	stop := stopRequest{unmount: d.Unmount, log: l.log}
+	stopWatching := d.Watch()
 	for {
 		select {
 		case <-signals:
 			unmount = stop.try()
 		case <-hangups:
-			beats.Go(d.api.reloader.hangup)
+			beats.Go(d.Reload)
 		case <-unmount:
 			unmount = stop.try()
 		case <-done:
 			unmount = stop.try()
 			done = nil
 		case <-lost:
-			d.log.Warn("the supervisor has died; starting a new one")
-			again = d.supervisor.replace()
-			lost = d.keeper.Lost()
+			l.log.Warn("the supervisor has died; starting a new one")
+			again = l.replace()
+			lost = l.keeper.Lost()
 		case <-again:
-			again = d.supervisor.replace()
-			lost = d.keeper.Lost()
-		case u := <-d.api.upgrader.requests:
-			u.failed <- d.api.upgrader.execute(u)
-		case <-d.server.Failed():
+			again = l.replace()
+			lost = l.keeper.Lost()
+		case u := <-d.Upgrader.requests:
+			u.failed <- d.Upgrader.execute(u)
+		case <-d.Server.Failed():
 			stopWatching()
-			return d.end()
-		case <-d.server.Done():
+			return d.End()
+		case <-d.Server.Done():
 			stopWatching()
-			return d.end()
+			return d.End()
 		}
 	}
 }
 
 // reportStarted notifies the supervisor or systemd that the mount serves reads, and logs it.
-func (d *daemon) reportStarted() {
-	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
-		"volume", d.volume.Owner.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
-	if d.takeover {
-		word = "took the mount over"
-		args = append(args, "takeovers", d.table.Takeovers())
-	}
-	if d.writes.why != "" {
-		args = append(args, "because", d.writes.why)
-	}
-	d.supervisor.verify()
+func (d *Daemon) reportStarted(l *supervisorLink) {
+	message, args := d.Describe()
+	l.verify()
 	// systemd's watchdog keeps running during an upgrade, and the next heartbeat could be too late.
-	d.supervisor.notify("a heartbeat", d.keeper.Beat)
-	d.supervisor.notify("ready", d.keeper.Ready)
-	if err := resetStarts(d.keeper); err != nil {
-		d.log.Warn("cannot reset the count of failed daemon startups", "err", err)
+	l.notify("a heartbeat", l.keeper.Beat)
+	l.notify("ready", l.keeper.Ready)
+	if err := resetStarts(l.keeper); err != nil {
+		l.log.Warn("cannot reset the count of failed daemon startups", "err", err)
 	}
-	d.log.Info(word, args...)
+	l.log.Info(message, args...)
 }
 
-// ready returns nil if the mount serves reads and is allowed to tier. A store that is unreachable,
-// or has not confirmed the owner yet, does not make the mount unready, because the broker can still
-// serve its clients.
-func (d *daemon) ready() error {
-	select {
-	case <-d.server.Done():
-		return errors.New("unmounted")
-	default:
-	}
-	if err := d.volume.Owner.Err(); errors.Is(err, ownership.ErrNotOwner) {
-		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
-	}
-	return nil
-}
-
-// checkLiveness acquires and releases the volume's locks, so it blocks if they are deadlocked.
-func (d *daemon) checkLiveness() {
-	d.volume.Ping()
-	if d.step != nil {
-		d.step("alive")
+// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
+func raiseFileLimit(log *slog.Logger) {
+	limit, err := supervisor.RaiseFileLimit()
+	switch {
+	case err != nil:
+		log.Warn("cannot raise the open file limit", "err", err)
+	case limit < 65536:
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
 	}
 }

@@ -31,7 +31,7 @@ func (d *daemon) end() error {
 		d.api.unmounter.finish(admin.UnmountResult{})
 		return err
 	}
-	d.supervisor.notify("stopping", d.keeper.Stopping)
+	d.env.NotifyStopping()
 	d.ended = true
 	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
 	d.api.unmounter.finish(d.finishVolume())

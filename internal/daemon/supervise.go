@@ -17,23 +17,6 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-// Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
-const (
-	keptSettings   = "settings" // memfd with the effective settings, as TOML
-	keptBackingDir = "source"   // the backing directory, locked
-	keptLock       = "lock"     // .tierfs/lock, locked
-	keptCache      = "cache"    // the chunk cache's directory, locked
-	keptTable      = "table"    // a session.Table
-	keptFuse       = "fuse"     // the FUSE connection
-	keptControl    = "control"  // the listening control socket
-	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
-	// can take the address between two daemons.
-	keptMonitoring = "monitoring"
-	keptStarts     = "starts"     // see countStart
-	keptWhy        = "why"        // memfd with the reason why systemd is not the supervisor
-	keptWritesWhy  = "writes-why" // memfd with the reason why the mount writes through
-)
-
 // heartbeatTimeout is the time without a heartbeat after which the supervisor replaces a daemon.
 const heartbeatTimeout = 30 * time.Second
 
@@ -84,46 +67,4 @@ func supervise(ctx context.Context, o supervisor.Options) error {
 		return &human.ChildError{Status: status}
 	}
 	return nil
-}
-
-// keepSettings passes settings to the supervisor, which keeps them under a name for later daemons.
-func keepSettings(keeper *supervisor.Keeper, name string, c *config.Config) error {
-	return keepText(keeper, name, c.Encode())
-}
-
-// keepText passes a memfd with the given content to the supervisor.
-func keepText(keeper *supervisor.Keeper, name string, content []byte) error {
-	f, err := newMemfd(name, content)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return keeper.Put(name, int(f.Fd()))
-}
-
-// settingsOf reads the settings that the supervisor keeps under a name.
-func settingsOf(keeper *supervisor.Keeper, name string) (*config.Config, error) {
-	fd, ok := keeper.Take(name)
-	if !ok {
-		return nil, errors.New("this command is internal to tierfs; use `tierfs mount`")
-	}
-	defer unix.Close(fd)
-	return loadSettings(fd)
-}
-
-func loadSettings(fd int) (*config.Config, error) {
-	return config.Load(config.Input{File: fmt.Sprintf("/proc/self/fd/%d", fd)})
-}
-
-// newMemfd returns a memfd with the given content.
-func newMemfd(name string, content []byte) (*os.File, error) {
-	fd, err := unix.MemfdCreate("tierfs-"+name, unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, fmt.Errorf("memfd_create: %w", err)
-	}
-	f := os.NewFile(uintptr(fd), name)
-	if _, err := f.WriteAt(content, 0); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
 }

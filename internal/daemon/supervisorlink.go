@@ -2,8 +2,6 @@ package daemon
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"time"
@@ -43,25 +41,12 @@ func (l *supervisorLink) verify() {
 	if err := keepText(l.keeper, keptWhy, []byte(why)); err != nil {
 		l.log.Warn("the status will not show why systemd is not the supervisor", "err", err)
 	}
-	l.replace() // after a failure, daemon.wait finds no supervisor and retries
+	l.replace() // after a failure, Daemon.wait finds no supervisor and retries
 }
 
 // supervisorStatus describes the current supervisor.
 func supervisorStatus(keeper *supervisor.Keeper) status.Supervisor {
 	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
-}
-
-// keptText returns the content of a memfd from keepText, or "" if there is none.
-func keptText(keeper *supervisor.Keeper, name string) string {
-	fd, ok := keeper.Take(name)
-	if !ok {
-		return ""
-	}
-
-	f := os.NewFile(uintptr(fd), name)
-	defer f.Close()
-	text, _ := io.ReadAll(io.NewSectionReader(f, 0, 1<<20)) // a memfd has no read errors
-	return string(text)
 }
 
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before
@@ -99,13 +84,4 @@ func (l *supervisorLink) replace() (again <-chan time.Time) {
 		return time.After(supervisorBackoff)
 	}
 	return nil
-}
-
-// inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
-func inherit(keeper *supervisor.Keeper, name string) (int, error) {
-	fd, ok := keeper.Take(name)
-	if !ok {
-		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
-	}
-	return fd, nil
 }

@@ -21,11 +21,20 @@ import (
 type upgrader struct {
 	keeper    *supervisor.Keeper
 	environ   []string
-	keys      *keyMonitor
+	checkKeys func(context.Context) error
 	flushers  []*pagecache.Flusher
 	unmounted <-chan struct{}
 	log       *slog.Logger
-	requests  chan upgrade // daemon.wait passes them to execute
+	requests  chan upgrade // Daemon.wait passes them to execute
+}
+
+// NewUpgrader returns the upgrader of a daemon. checkKeys returns an error if an upgrade would discard
+// an encryption key. The flushers are paused for the exec.
+func (e Env) NewUpgrader(checkKeys func(context.Context) error, flushers []*pagecache.Flusher, unmounted <-chan struct{}) *upgrader {
+	return &upgrader{
+		keeper: e.Keeper, environ: e.Environ, log: e.Log,
+		checkKeys: checkKeys, flushers: flushers, unmounted: unmounted, requests: make(chan upgrade),
+	}
 }
 
 // upgrade is a request to replace the binary of this process.
@@ -43,8 +52,10 @@ func (up *upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (com
 	if up.keeper.Kind() == supervisor.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
-	if err := up.keys.checkBeforeUpgrade(ctx, what.Binary); err != nil {
-		return nil, err
+	if !strings.HasPrefix(what.Binary, skipKeysPrefix) {
+		if err := up.checkKeys(ctx); err != nil {
+			return nil, err
+		}
 	}
 	binary, err := os.Open(what.Binary)
 	if err != nil {
@@ -122,3 +133,11 @@ func (up *upgrader) execute(u upgrade) error {
 	}
 	return up.keeper.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, up.environ)
 }
+
+// skipKeysPrefix begins the path of a binary to which a daemon upgrades without checking its keys. The path
+// has this spelling because a running daemon of 0.9.0 knows no other way to ask for that.
+const skipKeysPrefix = "/./"
+
+// WithoutKeyCheck returns the spelling of a binary's absolute path with which an upgrade proceeds
+// even if it discards an encryption key.
+func WithoutKeyCheck(binary string) string { return skipKeysPrefix + strings.TrimPrefix(binary, "/") }

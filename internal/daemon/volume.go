@@ -37,7 +37,7 @@ func (d *daemon) openVolumeDir(ctx context.Context) (*volume.Volume, error) {
 	c := d.cfg
 	d.compressor = &compressor{
 		skipLog:  rate.Sometimes{Interval: skipLogInterval},
-		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
+		settings: d.settings, cores: d.env.Cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
 		diskFull: func() bool { return d.volume.Disk.Reserve.Full() }, // the volume is not open yet
 	}
 	o := d.volumeOptions()
@@ -105,7 +105,7 @@ func (d *daemon) volumeOptions() volume.Options {
 		Clock:         d.clock,
 		Log:           d.log,
 		Metrics:       d.metrics.Tier,
-		Step:          d.step,
+		Step:          d.env.Step,
 	}
 	if c.Backup.Enabled {
 		o.History = d.history
