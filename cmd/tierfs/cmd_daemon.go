@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/fs/pagecache"
 	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 )
 
 // daemonCommand returns the hidden command that a supervisor starts.
@@ -16,9 +17,9 @@ func daemonCommand(p *program) *cobra.Command {
 		Use: "daemon", Hidden: true, Args: between(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check {
-				return daemon.CheckTakeover()
+				return process.CheckTakeover()
 			}
-			return daemon.Serve(cmd.Context(), p.daemonOptions())
+			return process.Serve(cmd.Context(), p.daemonOptions())
 		},
 	}
 	cmd.Flags().Bool("handed-over", false, "marks a daemon that its predecessor has executed in place")
@@ -30,7 +31,7 @@ func daemonCommand(p *program) *cobra.Command {
 func supervisorCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use: "holder", Hidden: true, Args: between(0, 0),
-		RunE: func(cmd *cobra.Command, _ []string) error { return daemon.Supervise(cmd.Context(), p.daemonOptions()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return process.Supervise(cmd.Context(), p.daemonOptions()) },
 	}
 }
 
@@ -43,9 +44,9 @@ func flusherCommand(p *program) *cobra.Command {
 }
 
 // daemonOptions returns the environment of a process that serves or supervises a mount.
-func (p *program) daemonOptions() daemon.Options {
+func (p *program) daemonOptions() process.Options {
 	name, _ := buildVersion()
-	return daemon.Options{
+	return process.Options{
 		Version: name, RunDir: p.runDir, Environ: p.environ, Stderr: p.stderr, Starter: &p.starter, Start: daemon.Start,
 	}
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon"
-	"github.com/tierfs/tierfs/internal/daemon/background"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
@@ -65,7 +64,7 @@ store. Its exit status is 1 if a read has failed. See docs/read-bucket.md.`,
 		if detach {
 			return p.mountInBackground(cmd.Context(), flags.input(p))
 		}
-		return daemon.Mount(cmd.Context(), flags.input(p), p.daemonOptions())
+		return process.Mount(cmd.Context(), flags.input(p), p.daemonOptions())
 	}
 	return cmd
 }
@@ -105,8 +104,8 @@ func withoutFlag(args []string, name string) []string {
 }
 
 // inBackground returns this command line without --background.
-func (p *program) inBackground() background.Command {
-	return background.Command{Args: withoutFlag(p.args, backgroundFlag), Environ: p.environ, Stderr: p.stderr}
+func (p *program) inBackground() process.BackgroundCommand {
+	return process.BackgroundCommand{Args: withoutFlag(p.args, backgroundFlag), Environ: p.environ, Stderr: p.stderr}
 }
 
 // mountInBackground returns when the mount serves reads, or with the reason and the exit status of
@@ -116,8 +115,8 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input) error 
 	if err != nil {
 		return err
 	}
-	m := background.Mount{
-		Command: p.inBackground(), RunDir: p.runDir, ForMount8: p.forMount8, Warn: p.warn,
+	m := process.BackgroundMount{
+		BackgroundCommand: p.inBackground(), RunDir: p.runDir, ForMount8: p.forMount8, Warn: p.warn,
 		Mounted: func(point string) {
 			fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", point, storeconn.URL(c))
 		},

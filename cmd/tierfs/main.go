@@ -3,7 +3,7 @@
 //
 // This package only parses flags, makes the call, and chooses the exit status. Each command is in a
 // file cmd_NAME.go, whose function NAMECommand builds it. Package report prints all results that are
-// longer than a line. `tierfs mount` runs package daemon. The other commands send requests to a daemon
+// longer than a line. `tierfs mount` runs package process. The other commands send requests to a daemon
 // over its control socket (packages admin and ctl), or work directly on a backing directory or a store
 // (internal/recovery and internal/catalog).
 //
@@ -21,7 +21,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/background"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/logging"
@@ -62,7 +62,7 @@ type program struct {
 	environ        []string
 	args           []string // the command line, starting with the subcommand
 	runDir         string
-	starter        background.Starter
+	starter        process.Starter
 	forMount8      bool         // mount(8) runs this process, and takes any failure to mean "not mounted"
 	advice         human.Advice // set when the settings are loaded
 

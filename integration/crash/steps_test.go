@@ -96,7 +96,7 @@ func literal(n ast.Node) string {
 // TestReleaseHasNoCrashPoints checks that a normal build contains no crash points.
 func TestReleaseHasNoCrashPoints(t *testing.T) {
 	for tags, want := range map[string]bool{"": false, "crashpoints": true} {
-		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/daemon/crashpoint").Output()
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/daemon/process").Output()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
@@ -41,14 +42,14 @@ func claimCacheDir(c *config.Config, fd int) error {
 		}
 		return fmt.Errorf("%s: another tierfs mount uses this cache directory; give each mount its own directory", setting)
 	}
-	if ownCachePath(c) == "cache" {
+	if preflight.OwnCachePath(c) == "cache" {
 		return nil
 	}
 	return preflight.CheckCacheContent(fd, c.Cache.Path)
 }
 
 func makeCacheDir(c *config.Config, root int) (int, error) {
-	if relative := ownCachePath(c); relative != "" {
+	if relative := preflight.OwnCachePath(c); relative != "" {
 		fd, err := makeDirs(root, ".tierfs/"+relative)
 		if err != nil {
 			return -1, fmt.Errorf("%s: %w", c.Cache.Path, err)
@@ -119,7 +120,7 @@ func (w *cacheDirWatcher) reopen() (moved bool, err error) {
 	}
 	at, mkdir, open := unix.AT_FDCWD, unix.Mkdirat, unix.Openat
 	path := w.cfg.Cache.Path
-	if relative := ownCachePath(w.cfg); relative != "" { // the path leads into the mount
+	if relative := preflight.OwnCachePath(w.cfg); relative != "" { // the path leads into the mount
 		at, mkdir, open = w.root, linux.Mkdir, linux.Open
 		path = filepath.Join(".tierfs", relative)
 	}
@@ -147,5 +148,5 @@ func (w *cacheDirWatcher) reopen() (moved bool, err error) {
 	if err := unix.Dup3(next, w.dir, unix.O_CLOEXEC); err != nil {
 		return false, fmt.Errorf("replace the cache directory: %w", err)
 	}
-	return true, w.keeper.Put(keptCache, w.dir)
+	return true, w.keeper.Put(process.KeptCache, w.dir)
 }

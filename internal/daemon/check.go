@@ -29,14 +29,14 @@ func Check(c *config.Config, root int) []error {
 
 // tryCacheDir opens the cache directory, closes it, and removes the directories that it has created.
 func tryCacheDir(c *config.Config, root int) error {
-	if packed, _ := backing.IsPacked(root); packed && ownCachePath(c) != "" { // the mount unpacks .tierfs first
+	if packed, _ := backing.IsPacked(root); packed && preflight.OwnCachePath(c) != "" { // the mount unpacks .tierfs first
 		return nil
 	}
 	var missing []string
 	for dir := c.Cache.Path; errors.Is(unix.Access(dir, unix.F_OK), unix.ENOENT); dir = filepath.Dir(dir) {
 		missing = append(missing, dir)
 	}
-	if missing != nil && ownCachePath(c) != "" {
+	if missing != nil && preflight.OwnCachePath(c) != "" {
 		return nil
 	}
 

@@ -5,25 +5,25 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/ownership"
-
 	"github.com/tierfs/tierfs/fs/pagecache"
 	"github.com/tierfs/tierfs/internal/daemon/lastknown"
+	"github.com/tierfs/tierfs/internal/daemon/process"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
 // controlAPI serves the control socket. It has no methods of its own: each request is a method of the
 // part that has the state for it.
 type controlAPI struct {
-	*statusReporter // status and metrics
-	*sampler        // the page's charts
-	*clusterViewer  // the page's view of the cluster
-	*volumeCommands // ls, evict, rehydrate, check, cache, seed, take-ownership
-	*attachCommands // attach
-	*pauseSwitch    // pause, resume
-	*keyMonitor     // keys rescue
-	*reloader       // reload
-	*upgrader       // upgrade
-	*unmounter      // unmount
+	*statusReporter   // status and metrics
+	*sampler          // the page's charts
+	*clusterViewer    // the page's view of the cluster
+	*volumeCommands   // ls, evict, rehydrate, check, cache, seed, take-ownership
+	*attachCommands   // attach
+	*pauseSwitch      // pause, resume
+	*keyMonitor       // keys rescue
+	*reloader         // reload
+	*process.Upgrader // upgrade
+	*unmounter        // unmount
 }
 
 // connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
@@ -48,7 +48,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	}
 
 	api.volumeCommands = d.newVolumeCommands(api.keyMonitor)
-	api.upgrader = d.env.NewUpgrader(api.keyMonitor.checkBeforeUpgrade, flushers, d.server.Done())
+	api.Upgrader = d.env.NewUpgrader(api.keyMonitor.checkBeforeUpgrade, flushers, d.server.Done())
 	api.reloader = d.newReloader(api.keyMonitor)
 
 	api.statusReporter = d.newStatusReporter(api)
@@ -82,7 +82,7 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 func (d *daemon) newStatusReporter(api *controlAPI) *statusReporter {
 	r := &statusReporter{
 		// These do not change while the daemon runs.
-		version: d.env.Version, writes: d.writes, configFile: configFileOf(d.keeper),
+		version: d.env.Version, writes: d.writes, configFile: process.ConfigFileOf(d.keeper),
 
 		settings: d.settings, reloader: api.reloader, keeper: d.keeper, table: d.table,
 		volume: d.volume, disk: &d.disk, topics: d.topics, background: d.background,

@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/replication"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -37,7 +38,7 @@ import (
 
 // daemon opens the components of one mount, connects them, and closes them in reverse order.
 type daemon struct {
-	env      Env
+	env      process.Env
 	cfg      *config.Config // the same as settings.initial
 	settings *liveSettings
 	log      *slog.Logger
@@ -93,13 +94,13 @@ type daemon struct {
 }
 
 // Start implements [process.Options.Start].
-func Start(ctx context.Context, env Env, c *config.Config) (*Daemon, error) {
+func Start(ctx context.Context, env process.Env, c *config.Config) (*process.Daemon, error) {
 	d, err := open(ctx, env, c)
 	if err != nil {
 		return nil, err
 	}
-	return &Daemon{
-		Server: d.server, Upgrader: d.api.upgrader, Describe: d.describe, Watch: d.watch,
+	return &process.Daemon{
+		Server: d.server, Upgrader: d.api.Upgrader, Describe: d.describe, Watch: d.watch,
 		Reload: d.api.reloader.hangup, Unmount: d.api.unmounter.detach, End: d.end,
 	}, nil
 }
@@ -109,10 +110,10 @@ func Start(ctx context.Context, env Env, c *config.Config) (*Daemon, error) {
 // A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
-func open(ctx context.Context, env Env, c *config.Config) (_ *daemon, err error) {
+func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, err error) {
 	keeper, log := env.Keeper, env.Log
 	d := &daemon{
-		env: env, cfg: c, settings: &liveSettings{initial: c}, log: log, keeper: keeper, takeover: keeper.Has(keptFuse),
+		env: env, cfg: c, settings: &liveSettings{initial: c}, log: log, keeper: keeper, takeover: keeper.Has(process.KeptFuse),
 		clock: clock.New(clock.System), registry: prometheus.NewRegistry(),
 	}
 	d.rules = settings.NewRules(d.settings.current)
@@ -154,7 +155,7 @@ func open(ctx context.Context, env Env, c *config.Config) (_ *daemon, err error)
 	d.dir.location = d.conn.Location
 	d.kafka = d.newKafkaWatcher()
 	d.cluster = d.newCluster()
-	raiseFileLimit(log)
+	process.RaiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
@@ -199,14 +200,14 @@ func (d *daemon) openBackingDir() (err error) {
 	if d.takeover {
 		return nil
 	}
-	return errors.Join(d.keeper.Put(keptBackingDir, d.dir.FD), d.keeper.Put(keptTable, d.table.FD()))
+	return errors.Join(d.keeper.Put(process.KeptBackingDir, d.dir.FD), d.keeper.Put(process.KeptTable, d.table.FD()))
 }
 
 func (d *daemon) openTable() (*session.Table, error) {
 	if !d.takeover {
 		return session.NewTable()
 	}
-	fd, err := inherit(d.keeper, keptTable)
+	fd, err := process.Inherit(d.keeper, process.KeptTable)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +248,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	if d.takeover {
 		return nil
 	}
-	return d.keeper.Put(keptLock, d.volume.Disk.LockFD())
+	return d.keeper.Put(process.KeptLock, d.volume.Disk.LockFD())
 }
 
 // closeCache closes the cache. An error is only logged, because losing the saved access times must
@@ -261,11 +262,11 @@ func (d *daemon) closeCache() error {
 
 func (d *daemon) openCacheDir() (int, error) {
 	if d.takeover {
-		return inherit(d.keeper, keptCache)
+		return process.Inherit(d.keeper, process.KeptCache)
 	}
 	dir, err := openCacheDir(d.cfg, d.dir.FD)
 	if err == nil {
-		err = d.keeper.Put(keptCache, dir)
+		err = d.keeper.Put(process.KeptCache, dir)
 	}
 	return dir, err
 }
@@ -277,7 +278,7 @@ func (d *daemon) listen() (err error) {
 		Daemon: &d.api, RunDir: d.env.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
 		Metrics: d.registry, MayList: d.access.mayList, Ready: d.ready, Log: d.log,
 	}
-	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
+	for name, file := range map[string]**os.File{process.KeptControl: &o.Control, process.KeptMonitoring: &o.Monitoring} {
 		if fd, ok := d.keeper.Take(name); ok {
 			*file = os.NewFile(uintptr(fd), name)
 		}
@@ -291,8 +292,8 @@ func (d *daemon) listen() (err error) {
 		return nil
 	}
 	return d.admin.Lend(
-		func(fd int) error { return d.keeper.Put(keptControl, fd) },
-		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) },
+		func(fd int) error { return d.keeper.Put(process.KeptControl, fd) },
+		func(fd int) error { return d.keeper.Put(process.KeptMonitoring, fd) },
 	)
 }
 
@@ -335,7 +336,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		PageCache:   d.pageCache,
 		KeepWrites:  keepWrites(d.cfg),
 		Seeder:      d.seeder,
-		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
+		Opened:      func(fuse int) error { return d.keeper.Put(process.KeptFuse, fuse) },
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
@@ -351,12 +352,12 @@ func (d *daemon) mount(ctx context.Context) error {
 		return d.recordWriteMode(why)
 	}
 	d.watchReplication(&o)
-	o.Crash, err = watchCrashes(d.keeper)
+	o.Crash, err = process.WatchCrashes(d.keeper)
 	if err != nil {
 		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
 	}
 	if d.takeover {
-		o.Fuse, err = inherit(d.keeper, keptFuse)
+		o.Fuse, err = process.Inherit(d.keeper, process.KeptFuse)
 		if err != nil {
 			return err
 		}
@@ -376,7 +377,7 @@ func (d *daemon) mount(ctx context.Context) error {
 // inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
 // previous daemon's descriptor, because the path leads into the mount.
 func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error) {
-	fd, err := inherit(keeper, keptBackingDir)
+	fd, err := process.Inherit(keeper, process.KeptBackingDir)
 	if err != nil {
 		return nil, err
 	}

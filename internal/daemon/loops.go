@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -42,7 +43,7 @@ func (d *daemon) serve() {
 	if d.takeover {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}
-	d.env.dropFallback()
+	d.env.DropFallback()
 	if d.takeover { // the broker is being served; most volumes then begin with a complete status
 		d.volume.Scanner.WaitBriefly()
 	}
@@ -85,7 +86,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.conn.Recheck(ctx) })
 	running.Go(func() { d.lifecycle.Run(ctx) })
 	running.Go(func() { d.memory.follow(ctx) })
-	running.Go(func() { tuneCollector(ctx, time.Tick(GCTuneInterval), d.memory.isLow) })
+	running.Go(func() { process.TuneCollector(ctx, time.Tick(process.GCTuneInterval), d.memory.isLow) })
 	if d.kafka != nil {
 		running.Go(func() { d.listenForPlans(ctx) })
 		running.Go(func() { d.kafka.Run(ctx) })

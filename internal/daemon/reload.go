@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
@@ -46,7 +47,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	r.settings.reloading.Lock()
 	defer r.settings.reloading.Unlock()
 	defer func() { r.recordReload(result, err) }()
-	from, err := readOrigin(r.keeper)
+	from, err := process.ReadOrigin(r.keeper)
 	if err != nil {
 		return admin.Reloaded{}, err
 	}
@@ -91,11 +92,11 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	if err := r.apply(ctx, now, changes); err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", errors.Join(err, r.relisten(before.Admin.Listen)))
 	}
-	alert.Clear(r.log, ReloadCondition)
-	result = reloaded(changes)
+	alert.Clear(r.log, process.ReloadCondition)
+	result = settings.Reloaded(changes)
 	result.Failed = message(errors.Join(listening, storeErr, kafkaErr))
-	result.Warnings = slices.Concat(warnings, logSuspectSettings(r.log, read), r.rules.logIdle())
-	err = keepReloaded(r.keeper, now, later) // first, so that a takeover does not return to the old encryption settings
+	result.Warnings = slices.Concat(warnings, settings.LogSuspect(r.log, read), r.rules.logIdle())
+	err = process.KeepReloaded(r.keeper, now, later) // first, so that a takeover does not return to the old encryption settings
 	r.keys.reload(ctx, &result)
 	r.lifecycle.Recheck(ctx)
 	return result, err
@@ -147,15 +148,15 @@ func (r *reloader) reloadAlert() slog.Attr {
 	if r.settings.initial.Mount.Sidecar {
 		return slog.Attr{}
 	}
-	return alert.Ongoing(ReloadCondition)
+	return alert.Ongoing(process.ReloadCondition)
 }
 
 // relisten moves the HTTP listener, which serves the status page and the metrics, to another
 // address.
 func (r *reloader) relisten(address string) error {
 	before := r.admin.Address()
-	keep := func(fd int) error { return r.keeper.Put(keptMonitoring, fd) }
-	drop := func() error { return r.keeper.Drop(keptMonitoring) }
+	keep := func(fd int) error { return r.keeper.Put(process.KeptMonitoring, fd) }
+	drop := func() error { return r.keeper.Drop(process.KeptMonitoring) }
 	err := r.admin.Relisten(address, keep, drop)
 	if now := r.admin.Address(); now != before {
 		r.log.Info("the HTTP listener has a new address", "monitoring", now)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
@@ -108,7 +109,7 @@ func (d *daemon) decommission(ctx context.Context) error {
 
 // decommissionFix returns what an operator can do after an error. ready is set if no file needs the store.
 func (d *daemon) decommissionFix(ready bool, err error) string {
-	advice := storeconn.Advice(d.cfg, human.Flag("--config", configFileOf(d.keeper)))
+	advice := storeconn.Advice(d.cfg, human.Flag("--config", process.ConfigFileOf(d.keeper)))
 	gc := fmt.Sprintf("if no other copy of this directory needs the objects, run `tierfs gc %s --yes %s` after 15 minutes, "+
 		"with credentials that allow deletion", advice.From(), d.volume.Owner.Identity().Name)
 	repeat := fmt.Sprintf("mount again, run `tierfs rehydrate --off %s`, and unmount", human.ShellQuote(d.cfg.Mount.Mountpoint))

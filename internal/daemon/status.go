@@ -7,6 +7,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/daemon/lastknown"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/linux/diskwatch"
@@ -121,7 +122,7 @@ func (r *statusReporter) addMount(s *status.Status) {
 	s.PID = os.Getpid()
 	s.Binary = executable()
 	s.Version = r.version
-	s.Supervisor = supervisorStatus(r.keeper)
+	s.Supervisor = process.SupervisorStatus(r.keeper)
 	s.Takeovers = r.table.Takeovers()
 	s.Writes = r.writes.mode
 	s.WritesWhy = r.writes.reason()

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -53,7 +54,7 @@ func (d *daemon) openVolumeDir(ctx context.Context) (*volume.Volume, error) {
 		o.DirtyCap = d.maxDirty
 	}
 	if d.takeover {
-		lock, err := inherit(d.keeper, keptLock)
+		lock, err := process.Inherit(d.keeper, process.KeptLock)
 		if err != nil {
 			return nil, err
 		}

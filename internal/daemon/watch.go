@@ -3,6 +3,8 @@ package daemon
 import (
 	"context"
 	"sync"
+
+	"github.com/tierfs/tierfs/internal/daemon/process"
 )
 
 // watch monitors the resources that other processes can remove or replace: the control socket, the
@@ -16,7 +18,7 @@ func (d *daemon) watch() (stop func()) {
 	running.Go(func() { d.api.reloader.watchSettings(ctx) })
 	running.Go(func() { d.topics.watchIdle(ctx) })
 	running.Go(func() { cacheDir.run(ctx, cacheCheckInterval) })
-	running.Go(func() { d.admin.KeepSocket(ctx, func(fd int) error { return d.keeper.Put(keptControl, fd) }) })
+	running.Go(func() { d.admin.KeepSocket(ctx, func(fd int) error { return d.keeper.Put(process.KeptControl, fd) }) })
 	return func() {
 		cancel()
 		running.Wait()

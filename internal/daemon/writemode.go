@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/replication"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
@@ -88,7 +89,7 @@ func (d *daemon) writebackAllowed(ctx context.Context) (allowed bool, why string
 	switch {
 	case d.takeover:
 		_, reply := d.table.Init()
-		return fs.UsesWritebackCache(reply), keptText(d.keeper, keptWritesWhy)
+		return fs.UsesWritebackCache(reply), process.KeptText(d.keeper, process.KeptWritesWhy)
 	case d.cfg.Mount.Writes == through:
 		return false, ""
 	case d.keeper.Kind() == supervisor.None:
@@ -159,7 +160,7 @@ func (d *daemon) recordWriteMode(why string) error {
 		return nil
 	}
 
-	if err := keepText(d.keeper, keptWritesWhy, []byte(d.writes.why)); err != nil {
+	if err := process.KeepText(d.keeper, process.KeptWritesWhy, []byte(d.writes.why)); err != nil {
 		d.log.Warn("after a takeover, the status will not show why the mount writes through", "err", err)
 	}
 	return nil

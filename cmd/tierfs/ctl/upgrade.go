@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -42,7 +42,7 @@ func Restart(ctx context.Context, c *admin.Client) (Upgraded, error) {
 	}
 
 	for _, a := range u.After.Alerts {
-		if a.Condition == daemon.ReloadCondition {
+		if a.Condition == process.ReloadCondition {
 			return Upgraded{}, fmt.Errorf("%s; see the mount's log", a.Message)
 		}
 	}
@@ -52,7 +52,7 @@ func Restart(ctx context.Context, c *admin.Client) (Upgraded, error) {
 func upgradeTo(ctx context.Context, c *admin.Client, binary string, skipKeyCheck bool) (Upgraded, error) {
 	request := admin.UpgradeRequest{Binary: binary}
 	if skipKeyCheck {
-		request.Binary = daemon.WithoutKeyCheck(binary)
+		request.Binary = process.WithoutKeyCheck(binary)
 	}
 	u, err := takeOver(ctx, c, request)
 	if err == nil && u.After.Binary != binary {

@@ -1,12 +1,18 @@
 package preflight
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/config"
 
 	"golang.org/x/sys/unix"
 
@@ -86,4 +92,22 @@ func headOf(dir int, name string) (head string, ok bool) {
 	defer unix.Close(fd)
 	content, err := io.ReadAll(io.NewSectionReader(linux.Reader(fd), 0, 4<<10))
 	return string(content), err == nil
+}
+
+// WarnOfCachePath logs a warning if the parent of the cache directory is missing, because that may
+// mean that a disk is not mounted.
+func WarnOfCachePath(c *config.Config, log *slog.Logger) {
+	if _, err := os.Stat(filepath.Dir(c.Cache.Path)); errors.Is(err, os.ErrNotExist) && OwnCachePath(c) == "" {
+		log.Warn("creating the missing parent directory of the cache; if a disk belongs there, mount it, and the cache moves to that disk", "cache.path", c.Cache.Path)
+	}
+}
+
+// OwnCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the
+// cache is elsewhere.
+func OwnCachePath(c *config.Config) string {
+	relative, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
+	if !ok {
+		return ""
+	}
+	return relative
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/linux/cgroup"
@@ -45,7 +45,7 @@ func Options(c *config.Config) bucketfs.Options {
 // end of ctx unmount. Serve sets the log, the catalog and the location in o.
 func Serve(ctx context.Context, c *config.Config, point string, o bucketfs.Options, stderr io.Writer) error {
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(max(daemon.MinProcs, runtime.GOMAXPROCS(0)))
+		runtime.GOMAXPROCS(max(process.MinProcs, runtime.GOMAXPROCS(0)))
 	}
 	if !signal.Ignored(unix.SIGHUP) { // a closed terminal must not leave a dead mount
 		var stop context.CancelFunc

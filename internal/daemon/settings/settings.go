@@ -2,6 +2,9 @@ package settings
 
 import (
 	"cmp"
+	"log/slog"
+
+	"github.com/tierfs/tierfs/internal/admin"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/broker/layout"
@@ -84,4 +87,24 @@ func RetentionText(t config.Topic) string {
 	default:
 		return age.String() + " or " + size.String()
 	}
+}
+
+// LogSuspect logs the settings that are valid but look like mistakes, and returns a line
+// for each.
+func LogSuspect(log *slog.Logger, c *config.Config) (lines []string) {
+	for _, suspect := range c.Warnings() {
+		log.Warn("a setting looks like a mistake", "setting", suspect)
+		lines = append(lines, suspect.Error())
+	}
+	return lines
+}
+
+// Reloaded sorts changed settings by when they take effect.
+func Reloaded(changes []config.Change) (r admin.Reloaded) {
+	lists := map[config.Effect]*[]admin.ChangedSetting{config.AtOnce: &r.Applied, config.AtUpgrade: &r.AtUpgrade, config.AtMount: &r.AtMount}
+	for _, c := range changes {
+		list := lists[c.Effect]
+		*list = append(*list, admin.ChangedSetting{Key: c.Path, Value: c.To, Before: c.From})
+	}
+	return r
 }

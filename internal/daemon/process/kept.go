@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"errors"
@@ -15,27 +15,27 @@ import (
 // Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
 const (
 	keptSettings   = "settings" // memfd with the effective settings, as TOML
-	keptBackingDir = "source"   // the backing directory, locked
-	keptLock       = "lock"     // .tierfs/lock, locked
-	keptCache      = "cache"    // the chunk cache's directory, locked
-	keptTable      = "table"    // a session.Table
-	keptFuse       = "fuse"     // the FUSE connection
-	keptControl    = "control"  // the listening control socket
-	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
+	KeptBackingDir = "source"   // the backing directory, locked
+	KeptLock       = "lock"     // .tierfs/lock, locked
+	KeptCache      = "cache"    // the chunk cache's directory, locked
+	KeptTable      = "table"    // a session.Table
+	KeptFuse       = "fuse"     // the FUSE connection
+	KeptControl    = "control"  // the listening control socket
+	// KeptMonitoring is the listener of admin.listen. It is kept so that no other process
 	// can take the address between two daemons.
-	keptMonitoring = "monitoring"
+	KeptMonitoring = "monitoring"
 	keptStarts     = "starts"     // see countStart
 	keptWhy        = "why"        // memfd with the reason why systemd is not the supervisor
-	keptWritesWhy  = "writes-why" // memfd with the reason why the mount writes through
+	KeptWritesWhy  = "writes-why" // memfd with the reason why the mount writes through
 )
 
 // keepSettings passes settings to the supervisor, which keeps them under a name for later daemons.
 func keepSettings(keeper *supervisor.Keeper, name string, c *config.Config) error {
-	return keepText(keeper, name, c.Encode())
+	return KeepText(keeper, name, c.Encode())
 }
 
-// keepText passes a memfd with the given content to the supervisor.
-func keepText(keeper *supervisor.Keeper, name string, content []byte) error {
+// KeepText passes a memfd with the given content to the supervisor.
+func KeepText(keeper *supervisor.Keeper, name string, content []byte) error {
 	f, err := newMemfd(name, content)
 	if err != nil {
 		return err
@@ -71,8 +71,8 @@ func newMemfd(name string, content []byte) (*os.File, error) {
 	return f, nil
 }
 
-// keptText returns the content of a memfd from keepText, or "" if there is none.
-func keptText(keeper *supervisor.Keeper, name string) string {
+// KeptText returns the content of a memfd from KeepText, or "" if there is none.
+func KeptText(keeper *supervisor.Keeper, name string) string {
 	fd, ok := keeper.Take(name)
 	if !ok {
 		return ""
@@ -84,8 +84,8 @@ func keptText(keeper *supervisor.Keeper, name string) string {
 	return string(text)
 }
 
-// inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
-func inherit(keeper *supervisor.Keeper, name string) (int, error) {
+// Inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
+func Inherit(keeper *supervisor.Keeper, name string) (int, error) {
 	fd, ok := keeper.Take(name)
 	if !ok {
 		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -24,9 +24,9 @@ func collectorPercent(inUse uint64) uint64 {
 	return max(gcPercent, minGarbage*100/max(inUse, 1<<20))
 }
 
-// tuneCollector adapts the garbage collector's percentage to the size of the heap until ctx ends.
+// TuneCollector adapts the garbage collector's percentage to the size of the heap until ctx ends.
 // While memory is scarce, the percentage is gcPercent. It does nothing if GOGC is set.
-func tuneCollector(ctx context.Context, tick <-chan time.Time, scarce func() bool) {
+func TuneCollector(ctx context.Context, tick <-chan time.Time, scarce func() bool) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -10,16 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/daemon/crashpoint"
-
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/background"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/logging"
+
+	"golang.org/x/sys/unix"
 )
 
 // MinProcs is the lowest default of GOMAXPROCS. Most threads are blocked in the kernel, waiting for
@@ -64,12 +61,12 @@ func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *confi
 		case <-started:
 		}
 	}()
-	advice := storeconn.Advice(c, human.Flag("--config", configFileOf(keeper)))
+	advice := storeconn.Advice(c, human.Flag("--config", ConfigFileOf(keeper)))
 	p.advice.Store(&advice)
 	link := &supervisorLink{keeper: keeper, environ: p.Environ, log: log}
 	env := Env{
 		Options: p.Options, Keeper: keeper, Log: log, Level: &p.level, Cores: p.cores,
-		Step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), link: link,
+		Step: crashHook(p.Environ, p.Stderr, keeper.PID()), link: link,
 	}
 	d, err := p.Start(starting, env, c)
 	if p.giveUp != nil {
@@ -83,7 +80,7 @@ func (p *process) serve(ctx context.Context, keeper *supervisor.Keeper, c *confi
 	keeper.UseStandby(standbyAddress(c, p.Environ))
 	d.reportStarted(link)
 	if err := p.Starter.Ready(keeper); err != nil {
-		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)
+		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", keptStarter, "err", err)
 	}
 	if os.Getenv("GOGC") == "" { // not earlier: a growing heap would be collected too often
 		debug.SetGCPercent(gcPercent)
@@ -156,8 +153,8 @@ func (d *Daemon) reportStarted(l *supervisorLink) {
 	l.log.Info(message, args...)
 }
 
-// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
-func raiseFileLimit(log *slog.Logger) {
+// RaiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
+func RaiseFileLimit(log *slog.Logger) {
 	limit, err := supervisor.RaiseFileLimit()
 	switch {
 	case err != nil:

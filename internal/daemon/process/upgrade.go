@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 )
 
-// upgrader replaces the binary of a running daemon.
-type upgrader struct {
+// Upgrader replaces the binary of a running daemon.
+type Upgrader struct {
 	keeper    *supervisor.Keeper
 	environ   []string
 	checkKeys func(context.Context) error
@@ -30,8 +30,8 @@ type upgrader struct {
 
 // NewUpgrader returns the upgrader of a daemon. checkKeys returns an error if an upgrade would discard
 // an encryption key. The flushers are paused for the exec.
-func (e Env) NewUpgrader(checkKeys func(context.Context) error, flushers []*pagecache.Flusher, unmounted <-chan struct{}) *upgrader {
-	return &upgrader{
+func (e Env) NewUpgrader(checkKeys func(context.Context) error, flushers []*pagecache.Flusher, unmounted <-chan struct{}) *Upgrader {
+	return &Upgrader{
 		keeper: e.Keeper, environ: e.Environ, log: e.Log,
 		checkKeys: checkKeys, flushers: flushers, unmounted: unmounted, requests: make(chan upgrade),
 	}
@@ -48,7 +48,7 @@ const checkTimeout = 20 * time.Second
 
 // Upgrade implements admin.Daemon. It first checks that the new binary can read the state that this
 // daemon would hand over.
-func (up *upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
+func (up *Upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
 	if up.keeper.Kind() == supervisor.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
@@ -78,12 +78,12 @@ func (up *upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (com
 
 // checkBinary runs `daemon --check` of a binary. That command reads the session table and the
 // settings, and fails if the binary cannot take over the mount. The caller has checked the keys.
-func (up *upgrader) checkBinary(ctx context.Context, binary *os.File) error {
+func (up *Upgrader) checkBinary(ctx context.Context, binary *os.File) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	files := []*os.File{binary}
-	for _, name := range []string{keptTable, keptSettings} {
-		fd, err := inherit(up.keeper, name)
+	for _, name := range []string{KeptTable, keptSettings} {
+		fd, err := Inherit(up.keeper, name)
 		if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func CheckTakeover() error {
 
 // execute replaces the binary of this process. It returns only if the exec fails, and the process
 // then continues to serve.
-func (up *upgrader) execute(u upgrade) error {
+func (up *Upgrader) execute(u upgrade) error {
 	up.log.Info("handing the mount over", "binary", u.binary.Name())
 	for _, f := range up.flushers {
 		f.Pause()

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"errors"
@@ -16,9 +16,9 @@ const keptCrash = "crash"
 // comes first.
 const maxCrashOutput = 64 << 10
 
-// watchCrashes makes the runtime copy its crash output to a memfd that the supervisor keeps. It
+// WatchCrashes makes the runtime copy its crash output to a memfd that the supervisor keeps. It
 // returns the output of the previous daemon, which is empty if that daemon was killed.
-func watchCrashes(keeper *supervisor.Keeper) (last string, err error) {
+func WatchCrashes(keeper *supervisor.Keeper) (last string, err error) {
 	f, err := keptMemfd(keeper, keptCrash)
 	if err != nil {
 		return "", err

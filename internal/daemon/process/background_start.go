@@ -1,4 +1,4 @@
-package background
+package process
 
 import (
 	"bytes"
@@ -31,10 +31,10 @@ func checkPaths(c *config.Config) error {
 	return nil
 }
 
-// Start runs this binary with args, and returns when the mount serves reads. If the mount fails,
+// startInBackground runs this binary with args, and returns when the mount serves reads. If the mount fails,
 // Start prints the reason to stderr and returns an [human.ChildError]. Cancelling ctx stops the
 // startup.
-func Start(ctx context.Context, args, environ []string, log logging.Destination, stderr io.Writer) error {
+func startInBackground(ctx context.Context, args, environ []string, log logging.Destination, stderr io.Writer) error {
 	ours, theirs, err := os.Pipe()
 	if err != nil {
 		return err

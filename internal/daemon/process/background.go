@@ -1,4 +1,4 @@
-package background
+package process
 
 import (
 	"cmp"
@@ -11,25 +11,25 @@ import (
 	"github.com/tierfs/tierfs/internal/logging"
 )
 
-// Command is a command line of `tierfs mount`, without --background.
-type Command struct {
+// BackgroundCommand is a command line of `tierfs mount`, without --background.
+type BackgroundCommand struct {
 	Args, Environ []string
 	Stderr        io.Writer
 }
 
-// Start opens the log that the settings name, and calls [Start].
-func (cmd Command) Start(ctx context.Context, c *config.Config) error {
+// Start opens the log that the settings name, and calls startInBackground.
+func (cmd BackgroundCommand) Start(ctx context.Context, c *config.Config) error {
 	log, err := logging.Open(c.Log.File, cmd.Environ)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	return Start(ctx, cmd.Args, cmd.Environ, log, cmd.Stderr)
+	return startInBackground(ctx, cmd.Args, cmd.Environ, log, cmd.Stderr)
 }
 
-// Mount is a broker's mount in the background.
-type Mount struct {
-	Command
+// BackgroundMount is a broker's mount in the background.
+type BackgroundMount struct {
+	BackgroundCommand
 	RunDir    string
 	ForMount8 bool               // mount(8) is the caller, and takes any failure to mean "not mounted"
 	Mounted   func(point string) // called when the mount serves reads
@@ -37,7 +37,7 @@ type Mount struct {
 }
 
 // Run starts the mount, and waits until its first problems and its ownership are known.
-func (m Mount) Run(ctx context.Context, c *config.Config) error {
+func (m BackgroundMount) Run(ctx context.Context, c *config.Config) error {
 	if err := checkPaths(c); err != nil {
 		return human.Usage(err)
 	}
@@ -56,7 +56,7 @@ func (m Mount) Run(ctx context.Context, c *config.Config) error {
 // confirmOwnership waits until a new mount with store.take_ownership owns its volume. A failure is
 // an error if a flag asked for ownership. If a file, a variable or fstab did, it is a warning: that
 // setting applies to every later mount too.
-func (m Mount) confirmOwnership(ctx context.Context, c *config.Config, point string) error {
+func (m BackgroundMount) confirmOwnership(ctx context.Context, c *config.Config, point string) error {
 	err := awaitOwnership(ctx, m.RunDir, point)
 	if err == nil {
 		return nil

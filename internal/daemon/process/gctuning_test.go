@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func TestTuneCollector(t *testing.T) {
 		tick, ended := make(chan time.Time), make(chan struct{})
 		go func() {
 			defer close(ended)
-			tuneCollector(ctx, tick, func() bool { return scarce })
+			TuneCollector(ctx, tick, func() bool { return scarce })
 		}()
 		for range 2 { // the second send proves that the first tick was handled
 			select {

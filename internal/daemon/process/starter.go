@@ -1,4 +1,4 @@
-package background
+package process
 
 import (
 	"io"
@@ -15,8 +15,8 @@ import (
 const (
 	// starterVariable is the environment variable with the number of the pipe's descriptor.
 	starterVariable = "MOUNT_STARTER_FD"
-	// KeptName names the pipe among the supervisor's descriptors, until the mount serves reads.
-	KeptName = "starter"
+	// keptStarter names the pipe among the supervisor's descriptors, until the mount serves reads.
+	keptStarter = "starter"
 	// starterReady is sent when the mount serves reads. Any other text is the reason for a failure.
 	starterReady = "ready\n"
 )
@@ -25,7 +25,7 @@ const (
 // has no pipe, and reports nothing. A Starter is not safe for concurrent use.
 type Starter struct{ pipe *os.File }
 
-// TakeFromEnv takes the pipe that [Start] has passed to this process, if any. It returns environ
+// TakeFromEnv takes the pipe that startInBackground has passed to this process, if any. It returns environ
 // without the variable that names the pipe.
 func (s *Starter) TakeFromEnv(environ []string) []string {
 	for i, entry := range environ {
@@ -37,7 +37,7 @@ func (s *Starter) TakeFromEnv(environ []string) []string {
 		fd, err := strconv.Atoi(value)
 		if err == nil && unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
 			unix.CloseOnExec(fd)
-			s.pipe = os.NewFile(uintptr(fd), KeptName)
+			s.pipe = os.NewFile(uintptr(fd), keptStarter)
 		}
 		return slices.Delete(slices.Clone(environ), i, i+1)
 	}
@@ -46,8 +46,8 @@ func (s *Starter) TakeFromEnv(environ []string) []string {
 
 // Inherit takes the pipe from the supervisor, if the supervisor keeps one.
 func (s *Starter) Inherit(keep *supervisor.Keeper) {
-	if fd, ok := keep.Take(KeptName); ok {
-		s.pipe = os.NewFile(uintptr(fd), KeptName)
+	if fd, ok := keep.Take(keptStarter); ok {
+		s.pipe = os.NewFile(uintptr(fd), keptStarter)
 	}
 }
 
@@ -78,5 +78,5 @@ func (s *Starter) Ready(keep *supervisor.Keeper) error {
 		return nil
 	}
 	s.Report(starterReady)
-	return keep.Drop(KeptName)
+	return keep.Drop(keptStarter)
 }

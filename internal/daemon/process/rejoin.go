@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"bytes"
@@ -24,7 +24,7 @@ const rejoinInterval = 50 * time.Millisecond
 // rejoinUnit returns nil if there is no such daemon, and the caller must mount. Otherwise it makes
 // the new supervisor the main process, and returns the error with which this process must exit.
 func (p *process) rejoinUnit(ctx context.Context, keeper *supervisor.Keeper, mountpoint string, log *slog.Logger) error {
-	if keeper.Has(keptControl) { // the socket is that of a dead daemon, so a request would hang
+	if keeper.Has(KeptControl) { // the socket is that of a dead daemon, so a request would hang
 		return nil
 	}
 	pid, found := p.unitSupervisor(ctx, mountpoint)

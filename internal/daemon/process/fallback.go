@@ -1,10 +1,11 @@
-package daemon
+package process
 
 import (
 	"errors"
 	"log/slog"
 
 	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
@@ -23,9 +24,9 @@ const noFallback = "tierfs cannot return to the previous settings if the changed
 // reload ends it.
 const ReloadCondition = "reload"
 
-// keepReloaded passes the result of a reload to the supervisor: the settings that are in effect now,
+// KeepReloaded passes the result of a reload to the supervisor: the settings that are in effect now,
 // and those for the next daemon. It keeps the latter even if the supervisor can take no fallback.
-func keepReloaded(keeper *supervisor.Keeper, now, later *config.Config) error {
+func KeepReloaded(keeper *supervisor.Keeper, now, later *config.Config) error {
 	var err error
 	if len(now.Changes(later, nil)) == 0 {
 		err = keeper.Drop(keptFallback)
@@ -61,13 +62,13 @@ func startupSettings(keeper *supervisor.Keeper, log *slog.Logger) (*config.Confi
 		return c, nil
 	}
 	log.Error("a new daemon could not start with the changed settings, so the previous ones stay in use",
-		"not_applied", reloaded(fallback.Changes(c, nil)).AtUpgrade, alert.Ongoing(ReloadCondition))
+		"not_applied", settings.Reloaded(fallback.Changes(c, nil)).AtUpgrade, alert.Ongoing(ReloadCondition))
 	return fallback, keepSettings(keeper, keptSettings, fallback)
 }
 
-// dropFallback records that this daemon has started with its settings. The daemon must not accept
+// DropFallback records that this daemon has started with its settings. The daemon must not accept
 // a reload yet, because that keeps its own fallback.
-func (e Env) dropFallback() {
+func (e Env) DropFallback() {
 	err := errors.Join(e.Keeper.Drop(keptFallback), e.Keeper.Drop(keptTried))
 	if err != nil {
 		e.Log.Warn("the next daemon may return to earlier settings", "err", err)

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"encoding/json"
@@ -49,14 +49,14 @@ func (o settingsOrigin) memfd() (*os.File, error) {
 	return newMemfd(keptOrigin, text)
 }
 
-// configFileOf returns the settings file that was named for the mount, or "" if none is known.
-func configFileOf(keeper *supervisor.Keeper) string {
-	o, _ := readOrigin(keeper) // a reload reports the error
+// ConfigFileOf returns the settings file that was named for the mount, or "" if none is known.
+func ConfigFileOf(keeper *supervisor.Keeper) string {
+	o, _ := ReadOrigin(keeper) // a reload reports the error
 	return o.File
 }
 
-// readOrigin returns where the settings of this mount come from.
-func readOrigin(keeper *supervisor.Keeper) (o settingsOrigin, err error) {
+// ReadOrigin returns where the settings of this mount come from.
+func ReadOrigin(keeper *supervisor.Keeper) (o settingsOrigin, err error) {
 	fd, ok := keeper.Take(keptOrigin)
 	if !ok {
 		return o, errors.New("the version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/background"
+	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/human"
@@ -31,7 +31,7 @@ type Options struct {
 	Stderr  io.Writer // receives the log
 
 	// Starter is told when the mount serves reads. It must not be nil.
-	Starter *background.Starter
+	Starter *Starter
 	// Start mounts, or takes over the mount whose descriptors the keeper has. Its context ends if a
 	// signal aborts the startup.
 	Start func(context.Context, Env, *config.Config) (*Daemon, error)
@@ -98,7 +98,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, keeper.Close()) }()
-	if keeper.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
+	if keeper.Has(KeptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
 		if aborted, err := p.resume(ctx, keeper, log); !aborted || err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 			return err
 		}
 	}
-	warnOfCachePath(c, log)
+	preflight.WarnOfCachePath(c, log)
 	if keeper.Kind() != supervisor.Systemd {
 		return p.runSupervisor(ctx, c, from, outer, log)
 	}
@@ -146,7 +146,7 @@ func (p *process) mountSettings(in config.Input, log *slog.Logger) (*config.Conf
 		return nil, from, err
 	}
 	logging.SetLevel(&p.level, c)
-	logSuspectSettings(log, c)
+	settings.LogSuspect(log, c)
 	if from, err = originOf(in, c); err != nil {
 		return nil, from, err
 	}

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"log/slog"
@@ -25,7 +25,7 @@ func (e Env) NotifyStopping() { e.link.notify("stopping", e.Keeper.Stopping) }
 // Daemon is what a process needs of a daemon that has started. All fields must be set.
 type Daemon struct {
 	Server   *fs.Server
-	Upgrader *upgrader
+	Upgrader *Upgrader
 
 	// Describe returns the log line about the startup.
 	Describe func() (message string, args []any)

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/background"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/human"
 )
@@ -41,7 +40,7 @@ func (p *process) superviseFiles(ctx context.Context, files map[string]*os.File,
 		return fmt.Errorf("open the tierfs binary: %w", err)
 	}
 	if p.Starter.Waiting() {
-		files[background.KeptName] = p.Starter.Detach()
+		files[keptStarter] = p.Starter.Detach()
 	}
 	return supervise(ctx, supervisor.Options{
 		Binary: binary,

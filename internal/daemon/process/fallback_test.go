@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"errors"
@@ -24,20 +24,20 @@ func TestUnusableFallback(t *testing.T) {
 	for name, reload := range map[string]func(*testing.T, *supervisor.Keeper){
 		"full before a reload without a restart": func(t *testing.T, keeper *supervisor.Keeper) {
 			fillStore(t, keeper)
-			must(t, keepReloaded(keeper, later, later))
+			must(t, KeepReloaded(keeper, later, later))
 		},
 		"full before the reload": func(t *testing.T, keeper *supervisor.Keeper) {
 			fillStore(t, keeper)
-			if err := keepReloaded(keeper, now, later); !errors.Is(err, supervisor.ErrFull) {
+			if err := KeepReloaded(keeper, now, later); !errors.Is(err, supervisor.ErrFull) {
 				t.Errorf("got %v", err)
 			}
 		},
 		"full after the reload": func(t *testing.T, keeper *supervisor.Keeper) {
-			must(t, keepReloaded(keeper, now, later))
+			must(t, KeepReloaded(keeper, now, later))
 			fillStore(t, keeper)
 		},
 		"from a later version": func(t *testing.T, keeper *supervisor.Keeper) {
-			must(t, keepReloaded(keeper, now, later))
+			must(t, KeepReloaded(keeper, now, later))
 			f, err := newMemfd(keptFallback, []byte("cache.unknown = 1\n"))
 			must(t, err)
 			defer f.Close()

@@ -1,6 +1,6 @@
 //go:build crashpoints
 
-package crashpoint
+package process
 
 import (
 	"fmt"
@@ -42,9 +42,9 @@ type directives struct {
 	hung sync.Mutex // held to stop the daemon's heartbeats
 }
 
-// Hook returns the function to call at each step, or nil if environ names no file with directives.
+// crashHook returns the function to call at each step, or nil if environ names no file with directives.
 // supervisor is the supervisor's process id, or 0.
-func Hook(environ []string, stderr io.Writer, supervisor int) func(step string) {
+func crashHook(environ []string, stderr io.Writer, supervisor int) func(step string) {
 	printf := func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }
 	o := &directives{supervisor: supervisor, stderr: printf}
 	for _, entry := range environ {

@@ -1,4 +1,4 @@
-package daemon
+package process
 
 import (
 	"errors"
@@ -38,15 +38,15 @@ func (l *supervisorLink) verify() {
 
 	why := human.OneLine(err)
 	l.log.Warn("systemd cannot be the supervisor, so tierfs starts its own", "because", why)
-	if err := keepText(l.keeper, keptWhy, []byte(why)); err != nil {
+	if err := KeepText(l.keeper, keptWhy, []byte(why)); err != nil {
 		l.log.Warn("the status will not show why systemd is not the supervisor", "err", err)
 	}
 	l.replace() // after a failure, Daemon.wait finds no supervisor and retries
 }
 
-// supervisorStatus describes the current supervisor.
-func supervisorStatus(keeper *supervisor.Keeper) status.Supervisor {
-	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: keptText(keeper, keptWhy)}
+// SupervisorStatus describes the current supervisor.
+func SupervisorStatus(keeper *supervisor.Keeper) status.Supervisor {
+	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: KeptText(keeper, keptWhy)}
 }
 
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before
