@@ -2,14 +2,10 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"io"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/metrics/health"
-	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
 	"github.com/tierfs/tierfs/upload/flow"
 )
@@ -46,7 +42,7 @@ func (d *daemon) newBackup() *backup.Backup {
 	}
 	store := d.uploadStore()
 	store.Throttle = func(ctx context.Context, body io.ReaderAt) io.ReaderAt {
-		return d.background.Throttle(ctx, flow.Count(body, &d.throughput.backupSent, 1))
+		return d.background.Throttle(ctx, flow.Count(body, &d.backupSent, 1))
 	}
 	var points *backup.Points
 	if d.kafka != nil && c.Backup.Enabled {
@@ -100,44 +96,4 @@ func (d *daemon) finishBackup() {
 	if err := d.backup.Finish(ctx); err != nil {
 		d.log.Warn("the newest records may be missing from the backup until the next mount", "err", err)
 	}
-}
-
-// backupStatus returns the status of the backup, or nil if there is none.
-func (r *statusReporter) backupStatus() *status.Backup {
-	if r.backup == nil {
-		return nil
-	}
-	s := r.backup.Status()
-	state := "on"
-	switch {
-	case s.Deleted:
-		return nil
-	case !r.settings.initial.Backup.Enabled:
-		state = "deleting"
-	case errors.Is(s.Err, backup.ErrNotKafka):
-		state = "unsupported"
-	}
-	_, rates := r.throughput.under(r.settings.current())
-	return &status.Backup{
-		State: state, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
-		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
-		FailingSince: s.FailingSince, KeptUntil: s.KeptUntil, Throughput: rates,
-	}
-}
-
-// backupExclusions returns the topics whose logs are [backup.Log.Off].
-func (r *statusReporter) backupExclusions(b *status.Backup) []status.Exclusion {
-	if b == nil || b.State != "on" {
-		return nil
-	}
-
-	ended := map[string]bool{}
-	for _, p := range r.volume.Table.Partitions() {
-		topic, reason := p.Name().Topic, p.Reason()
-		if reason == "" || reason == volume.ReasonTieringOff {
-			ended[topic] = ended[topic] || reason != ""
-		}
-	}
-	allEnded, _ := backing.TieringOff(r.volume.Disk.State) // after an error, ended still names each topic
-	return health.BackupExclusions(r.settings.current(), ended, allEnded)
 }

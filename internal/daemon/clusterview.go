@@ -13,23 +13,20 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
-// clusterViewer serves the view of the cluster to the status page.
-type clusterViewer struct{ views *clusterview.Cache }
-
 // ClusterView is the response to GET /api/cluster.
-func (v *clusterViewer) ClusterView() any { return v.views.View() }
+func (r *Reporter) ClusterView() any { return r.views.View() }
 
-func (d *daemon) newClusterViewer() *clusterViewer {
-	store := catalog.Options{Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg)}
-	clusterID := func() string { return d.volume.Identity().Cluster }
-	return &clusterViewer{clusterview.NewCache(store, d.volume.Owner.Identity().Name, clusterID)}
+func (r *Reporter) newViewCache() *clusterview.Cache {
+	store := catalog.Options{Store: r.src.Conn.Unobserved(), Prefix: r.src.Initial.Store.Prefix, SharePrefix: settings.SharePrefix(r.src.Initial)}
+	clusterID := func() string { return r.src.Volume.Identity().Cluster }
+	return clusterview.NewCache(store, r.src.Volume.Owner.Identity().Name, clusterID)
 }
 
 // newPublisher returns the publisher of the mount's status summary.
-func (d *daemon) newPublisher() *clusterview.Publisher {
-	owner := d.volume.Owner
+func (r *Reporter) newPublisher() *clusterview.Publisher {
+	owner := r.src.Volume.Owner
 	return &clusterview.Publisher{
-		Store: d.conn.Unobserved(), Prefix: d.cfg.Store.Prefix, Volume: owner.Name(), Log: d.log,
+		Store: r.src.Conn.Unobserved(), Prefix: r.src.Initial.Store.Prefix, Volume: owner.Name(), Log: r.src.Log,
 		Heartbeat: func() time.Time {
 			if owner.Err() != nil {
 				return time.Time{}
@@ -37,24 +34,24 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			return owner.LastHeartbeat()
 		},
 		StoreFails: func() bool {
-			_, err := d.conn.Failing()
+			_, err := r.src.Conn.Failing()
 			return err != nil
 		},
-		DiskStalled: d.disk.Stalled,
-		Uploads:     func() *summary.Uploads { return clusterview.SampleUploads(d.volume) },
+		DiskStalled: r.src.Disk.Stalled,
+		Uploads:     func() *summary.Uploads { return clusterview.SampleUploads(r.src.Volume) },
 		Summary: func() *summary.Summary {
-			c := d.api.latest()
+			c := r.latest()
 			s := clusterview.Summarize(&c.status)
 			id := owner.Identity()
 			s.VolumeID = id.ID
 			s.Epoch = id.Epoch
 			s.Cluster = c.identity.Cluster
 			s.Directory = c.identity.Directory
-			s.StoragePrice = float64(d.settings.current().Prices.StorageGiBMonth)
-			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
-			s.Brokers = d.kafka.Brokers()
-			if d.autoSeeder != nil && len(s.Brokers) > 0 {
-				s.AutoSeedSeconds = d.autoSeeder.Timeout().Seconds()
+			s.StoragePrice = float64(r.src.Settings().Prices.StorageGiBMonth)
+			s.Page = clusterview.PageURL(r.src.Settings().Admin.Listen, r.src.Address(), s.Host)
+			s.Brokers = r.src.Kafka.Brokers()
+			if r.src.AutoSeeder != nil && len(s.Brokers) > 0 {
+				s.AutoSeedSeconds = r.src.AutoSeeder.Timeout().Seconds()
 			}
 			return s
 		},
@@ -63,13 +60,13 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 
 // publishNameConflict publishes the mount's summary under the volume's id for as long as another volume
 // has its name, until ctx ends. The view of the cluster would otherwise show only that other volume.
-func (d *daemon) publishNameConflict(ctx context.Context) {
-	owner := d.volume.Owner
+func (r *Reporter) publishNameConflict(ctx context.Context) {
+	owner := r.src.Volume.Owner
 	id := owner.Identity()
 	if id.ID == id.Name {
 		return
 	}
-	p := d.newPublisher()
+	p := r.newPublisher()
 	p.Volume = id.ID
 	p.Transient = true
 	p.Heartbeat = func() time.Time {
@@ -87,18 +84,4 @@ func (d *daemon) publishNameConflict(ctx context.Context) {
 		return s
 	}
 	p.Run(ctx)
-}
-
-// deleteSummary deletes the summary of a volume that is about to be decommissioned. Afterwards, a
-// directory store would no longer be recognized as the volume's. Readers ignore a summary that remains.
-func (d *daemon) deleteSummary(ctx context.Context) {
-	if d.volume.Owner.Err() != nil {
-		return
-	}
-	name := d.volume.Owner.Identity().Name
-	key := summary.Key(d.cfg.Store.Prefix, name)
-	if err := d.conn.Unobserved().Delete(ctx, key); err != nil {
-		d.log.Info("the volume's status summary stays in the store; `tierfs gc --from STORE "+name+" --yes` can delete it",
-			"object", key, "err", err)
-	}
 }

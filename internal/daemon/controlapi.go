@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/fs/pagecache"
-	"github.com/tierfs/tierfs/internal/daemon/lastknown"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
@@ -14,9 +13,7 @@ import (
 // controlAPI serves the control socket. It has no methods of its own: each request is a method of the
 // part that has the state for it.
 type controlAPI struct {
-	*statusReporter   // status and metrics
-	*sampler          // the page's charts
-	*clusterViewer    // the page's view of the cluster
+	*Reporter         // status, metrics, and the page's charts and view of the cluster
 	*volumeCommands   // ls, evict, rehydrate, check, cache, seed, take-ownership
 	*attachCommands   // attach
 	*pauseSwitch      // pause, resume
@@ -34,14 +31,9 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 
 	api := &d.api
 	api.attachCommands = attach
-	api.clusterViewer = d.newClusterViewer()
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
 	flushers := []*pagecache.Flusher{d.flusher, d.guardFlusher}
 	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flushers: flushers, finished: make(chan struct{})}
-	api.sampler = &sampler{
-		started: started, settings: d.settings, metrics: d.metrics,
-		cache: d.cache, volume: d.volume, server: d.server, log: d.log,
-	}
 	api.keyMonitor = &keyMonitor{
 		settings: d.settings, ring: d.conn.Keys, volume: d.volume,
 		background: d.background, risks: d.risks, log: d.log,
@@ -51,7 +43,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.Upgrader = d.env.NewUpgrader(api.keyMonitor.checkBeforeUpgrade, flushers, d.server.Done())
 	api.reloader = d.newReloader(api.keyMonitor)
 
-	api.statusReporter = d.newStatusReporter(api)
+	api.Reporter = d.newReporter(started, api)
 }
 
 func (d *daemon) newVolumeCommands(keys *keyMonitor) *volumeCommands {
@@ -78,34 +70,30 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 	}
 }
 
-// newStatusReporter needs all other parts of api, because the status describes them too.
-func (d *daemon) newStatusReporter(api *controlAPI) *statusReporter {
-	r := &statusReporter{
-		// These do not change while the daemon runs.
-		version: d.env.Version, writes: d.writes, configFile: process.ConfigFileOf(d.keeper),
+// newReporter needs all other parts of api, because the status describes them too.
+func (d *daemon) newReporter(started time.Time, api *controlAPI) *Reporter {
+	return NewReporter(Sources{
+		Version: d.env.Version, ConfigFile: process.ConfigFileOf(d.keeper), WriteMode: d.writes.mode,
+		Started: started, Initial: d.cfg,
 
-		settings: d.settings, reloader: api.reloader, keeper: d.keeper, table: d.table,
-		volume: d.volume, disk: &d.disk, topics: d.topics, background: d.background,
-		conn: d.conn, cache: d.cache, compressor: d.compressor, keys: api.keyMonitor,
-		backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
-		metrics: d.metrics, sampler: api.sampler, throughput: &d.throughput,
-		health: d.newHealthReporter(api),
-	}
-	r.collected = lastknown.New(r.collect, statusTimeout)
-	return r
-}
+		Table: d.table, Server: d.server, Metrics: d.metrics, Conn: d.conn, Cache: d.cache, Log: d.log,
+		Volume: d.volume, Disk: &d.disk, Pacer: d.pacers.backing, Rules: d.rules, Lifecycle: d.lifecycle,
+		Background: d.background, Backup: d.backup, BackupSent: &d.backupSent, Kafka: d.kafka, AutoSeeder: d.autoSeeder,
 
-func (d *daemon) newHealthReporter(api *controlAPI) *healthReporter {
-	return &healthReporter{
-		// These come from the startup.
-		setAside: d.setAside, memory: d.memory, maxDirty: d.maxDirty, sysWasReadOnly: d.sysWasReadOnly,
-
-		settings: d.settings, conn: d.conn, volume: d.volume, server: d.server, log: d.log,
-		sampler: api.sampler, pause: api.pauseSwitch,
-		recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle,
-		limits: &brokerLimits{volume: d.volume, rules: d.rules, connected: d.kafka != nil},
-		strays: &strayLister{table: d.volume.Table, kafka: d.kafka},
-	}
+		Settings:          d.settings.current,
+		UnappliedSettings: api.reloader.unappliedSettings,
+		IdleRules:         d.topics.idle,
+		WritesWhy:         d.writes.reason,
+		PausedSince:       api.pauseSwitch.since.Load,
+		SetAside:          d.setAside,
+		Address:           d.admin.Address,
+		Supervisor:        d.env.SupervisorStatus,
+		Host:              d.hostStatus,
+		Compression:       d.compressor.status,
+		Encryption:        api.keyMonitor.status,
+		RecoveryTest:      d.recovery.status,
+		Risks:             d.risks.List,
+	})
 }
 
 // ready returns nil if the mount serves reads and is allowed to tier. A store that is unreachable,
@@ -121,4 +109,11 @@ func (d *daemon) ready() error {
 		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
 	}
 	return nil
+}
+
+func message(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -84,7 +85,7 @@ type daemon struct {
 	background *upload.Background
 	manifests  *upload.Manifests
 	backup     *backup.Backup // may be nil
-	throughput throughput
+	backupSent atomic.Int64   // bytes
 	disk       diskwatch.Watchdog
 	topics     *topicRules
 	recovery   *recoveryTester
@@ -301,8 +302,8 @@ func (d *daemon) listen() (err error) {
 // own.
 func (d *daemon) closeSockets() error {
 	err := d.admin.Close()
-	if d.api.statusReporter != nil {
-		d.api.statusReporter.collected.Wait()
+	if d.api.Reporter != nil {
+		d.api.Reporter.Wait()
 	}
 	return err
 }

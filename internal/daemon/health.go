@@ -2,19 +2,14 @@ package daemon
 
 import (
 	"errors"
-	"log/slog"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
-	"github.com/tierfs/tierfs/internal/daemon/preflight"
-	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -25,55 +20,33 @@ import (
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// healthReporter collects the part of the status from which the problems are derived.
-type healthReporter struct {
-	settings *liveSettings
-	conn     *storeconn.Conn
-	volume   *volume.Volume
-	server   *fs.Server
-	log      *slog.Logger // has the alerts
-
-	sampler   *sampler
-	pause     *pauseSwitch
-	recovery  *recoveryTester
-	risks     *riskTracker
-	lifecycle *lifecyclewatch.Monitor
-	limits    *brokerLimits
-	strays    *strayLister
-	setAside  func() []string // lists the directories of repaired offset gaps
-
-	memory         *memoryLimit
-	maxDirty       int64 // see daemon.maxDirty
-	sysWasReadOnly bool  // at startup
-}
-
-// addTo adds the health of the mount to a status, and then derives the list of problems from
+// addHealth adds the health of the mount to a status, and then derives the list of problems from
 // the complete status.
-func (h *healthReporter) addTo(s *status.Status) {
+func (r *Reporter) addHealth(s *status.Status) {
 	now := time.Now()
-	s.Started = h.sampler.started
-	s.SetAside = h.setAside()
-	h.strays.markDeleted(s.Strays)
-	s.BrokerLimits = h.limits.latest.Load()
-	if since := h.pause.since.Load(); s.Paused && since != nil {
+	s.Started = r.src.Started
+	s.SetAside = r.src.SetAside()
+	r.strays.markDeleted(s.Strays)
+	s.BrokerLimits = r.limits.latest.Load()
+	if since := r.src.PausedSince(); s.Paused && since != nil {
 		s.PausedSince = *since
 	}
-	s.Alerts = h.alerts()
-	s.Disk = diskStatus(h.volume, h.settings.current())
-	s.Disk.Growth = h.sampler.samples.DiskGrowth()
-	s.RecoveryTest = h.recovery.status()
-	s.Risks = h.risks.List()
-	s.Lifecycle = h.lifecycle.Status()
-	s.Host = h.hostStatus()
+	s.Alerts = r.alerts()
+	s.Disk = diskStatus(r.src.Volume, r.src.Settings())
+	s.Disk.Growth = r.samples.DiskGrowth()
+	s.RecoveryTest = r.src.RecoveryTest()
+	s.Risks = r.src.Risks()
+	s.Lifecycle = r.src.Lifecycle.Status()
+	s.Host = r.src.Host()
 	if s.Layout == string(layout.Iggy) {
-		s.UntestedFormat = iggy.UntestedFormat(h.volume.Disk.Root)
+		s.UntestedFormat = iggy.UntestedFormat(r.src.Volume.Disk.Root)
 	}
-	s.BusyHandlers = h.volume.Cold.HandlerShortage()
-	s.FailedReads = h.server.ReadFailures()
-	if since, err := h.conn.Failing(); err != nil {
+	s.BusyHandlers = r.src.Volume.Cold.HandlerShortage()
+	s.FailedReads = r.src.Server.ReadFailures()
+	if since, err := r.src.Conn.Failing(); err != nil {
 		s.Store.Cause = causeOf(err)
 		s.Store.Since = since
-		if !h.conn.HasResponded() {
+		if !r.src.Conn.HasResponded() {
 			s.Store.Since = s.Started
 		}
 	}
@@ -81,28 +54,12 @@ func (h *healthReporter) addTo(s *status.Status) {
 }
 
 // alerts returns the log lines that need an operator, each in one line and without credentials.
-func (h *healthReporter) alerts() (list []status.Alert) {
-	for _, a := range alert.Active(h.log) {
+func (r *Reporter) alerts() (list []status.Alert) {
+	for _, a := range alert.Active(r.src.Log) {
 		detail := human.Redact(strings.Join(strings.Fields(a.Detail), " "))
 		list = append(list, status.Alert{Condition: a.Condition, Message: a.Message, Detail: detail, Since: a.Since})
 	}
 	return list
-}
-
-// hostStatus returns the limits that the host imposes on this daemon.
-func (h *healthReporter) hostStatus() status.Host {
-	limit := h.memory.watcher.Limit()
-	var fixedDirty int64
-	if h.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
-		fixedDirty = h.maxDirty
-	}
-	clocks := h.volume.Clock.Status()
-	return status.Host{
-		ClockSkewSeconds: clocks.Skew.Seconds(), ClockStepSeconds: clocks.Step.Seconds(),
-		SysReadOnly: h.sysWasReadOnly || preflight.SysReadOnly(),
-		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
-		MemoryNeeds: memoryNeeds(h.memory.atStart, limit.Bytes, fixedDirty),
-	}
 }
 
 // fullBelow is the free space in bytes below which the disk counts as full, even if the volume's

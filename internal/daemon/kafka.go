@@ -8,10 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/settings"
+
 	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
-	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
 )
 
@@ -65,19 +68,18 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	return clusterwatch.New(o)
 }
 
-// kafkaStatus returns the status of the connection to Kafka, or nil if there is none.
-func (r *statusReporter) kafkaStatus() *status.KafkaConnection {
-	if r.kafka == nil {
-		return nil
+// longestHistory returns the longest period for which the removed records of any topic are kept.
+func longestHistory(c *config.Config) time.Duration {
+	longest := c.Backup.History
+	for _, rule := range c.Retention.Topic {
+		if rule.TieredStorage {
+			longest = max(longest, rule.History)
+		}
 	}
-	s := r.kafka.Status()
-	if !s.Captured.IsZero() { // readers compute its age with this machine's clock
-		s.Captured = s.Captured.Add(time.Since(r.volume.Clock.Now()).Round(time.Second))
-	}
-	return &status.KafkaConnection{
-		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
-		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
-		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.settings.initial.Kafka.CommandConfig,
-		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed, OtherCluster: r.kafka.OtherCluster(),
-	}
+	return longest.Std()
+}
+
+// openCatalog reads what the store has of some partitions.
+func (d *daemon) openCatalog(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
+	return catalog.Open(ctx, catalog.Options{Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg), Scope: scope})
 }

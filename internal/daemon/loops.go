@@ -5,6 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux/diskwatch"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/process"
@@ -12,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
-	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -39,7 +42,7 @@ func (d *daemon) serve() {
 	if d.table.Paused() {
 		d.background.Pause()
 	}
-	d.metrics.Tier.Collect(func() status.Status { return d.api.latest().status }, health.Kinds())
+	d.metrics.Tier.Collect(d.api.Reporter.ForMetrics, health.Kinds())
 	if d.takeover {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}
@@ -71,15 +74,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	}
 	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
-	running.Go(func() { d.api.sampler.run(ctx) })
-	running.Go(func() { d.api.health.limits.run(ctx) })
-	running.Go(func() { d.measureThroughput(ctx) })
+	running.Go(func() { d.api.Reporter.Run(ctx) })
 	running.Go(func() { d.watchDisk(ctx) })
 	running.Go(func() { d.repeatHeartbeats(ctx) })
-	running.Go(func() { d.api.statusReporter.refresh(ctx) })
-	running.Go(func() { d.newPublisher().Run(ctx) })
-	running.Go(func() { d.publishNameConflict(ctx) })
-	running.Go(func() { d.api.clusterViewer.views.Run(ctx) })
 	running.Go(func() { d.conn.Keys.Run(ctx) })
 	running.Go(func() { d.api.keyMonitor.run(ctx) })
 	running.Go(func() { d.recovery.run(ctx) })
@@ -144,4 +141,25 @@ func (d *daemon) partitionRule(p *volume.Partition, rule upload.Rule) (adjusted 
 		return rule, true
 	}
 	return d.rules.Retention(p.Name().Topic, p.TopicID(), rule)
+}
+
+// watchDisk runs the watchdog of the backing disk until ctx ends.
+func (d *daemon) watchDisk(ctx context.Context) {
+	device := diskwatch.NewDevice(d.volume.Disk.State)
+	defer device.Close()
+	d.disk.Run(ctx, device, d.log)
+}
+
+// repeatHeartbeats writes the volume's heartbeats while the disk stalls, until ctx ends. The
+// cluster would otherwise take the mount for dead, and ignore its status summary.
+func (d *daemon) repeatHeartbeats(ctx context.Context) {
+	for clock.Sleep(ctx, ownership.HeartbeatInterval/10) {
+		if !d.disk.Stalled() {
+			continue
+		}
+		err := d.volume.Owner.RepeatHeartbeat(ctx)
+		if err != nil {
+			d.log.Debug("cannot write a heartbeat while the disk stalls", "err", err)
+		}
+	}
 }

@@ -9,6 +9,9 @@ import (
 	"runtime/debug"
 	"sync"
 
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/daemon/preflight"
+
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/cgroup"
@@ -125,5 +128,21 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 			left /= 2 // pages of pending remote reads count as free, but cannot be reclaimed
 		}
 		return left / dirtyMemoryDivisor
+	}
+}
+
+// hostStatus returns the limits that the host imposes on this daemon.
+func (d *daemon) hostStatus() status.Host {
+	limit := d.memory.watcher.Limit()
+	var fixedDirty int64
+	if d.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
+		fixedDirty = d.maxDirty
+	}
+	clocks := d.volume.Clock.Status()
+	return status.Host{
+		ClockSkewSeconds: clocks.Skew.Seconds(), ClockStepSeconds: clocks.Step.Seconds(),
+		SysReadOnly: d.sysWasReadOnly || preflight.SysReadOnly(),
+		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
+		MemoryNeeds: memoryNeeds(d.memory.atStart, limit.Bytes, fixedDirty),
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/admin"
@@ -155,4 +157,18 @@ func (d *daemon) stillMounted() error {
 		return fmt.Errorf("%s: the kernel closed the FUSE connection; run `tierfs mount` again to replace the dead mount", point)
 	}
 	return err
+}
+
+// deleteSummary deletes the summary of a volume that is about to be decommissioned. Afterwards, a
+// directory store would no longer be recognized as the volume's. Readers ignore a summary that remains.
+func (d *daemon) deleteSummary(ctx context.Context) {
+	if d.volume.Owner.Err() != nil {
+		return
+	}
+	name := d.volume.Owner.Identity().Name
+	key := summary.Key(d.cfg.Store.Prefix, name)
+	if err := d.conn.Unobserved().Delete(ctx, key); err != nil {
+		d.log.Info("the volume's status summary stays in the store; `tierfs gc --from STORE "+name+" --yes` can delete it",
+			"object", key, "err", err)
+	}
 }

@@ -5,13 +5,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/clock"
-	"github.com/tierfs/tierfs/internal/linux/diskwatch"
-	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// This file keeps a mount visible while its disk stalls. Only statusReporter.collect may wait for
+// This file keeps a mount visible while its disk stalls. Only Reporter.collect may wait for
 // the disk or for a lock. A request waits briefly for it, and otherwise gets the last known status.
 
 const (
@@ -21,9 +19,9 @@ const (
 )
 
 // latest returns the current or the last known state. It waits for at most statusTimeout.
-func (r *statusReporter) latest() collected {
+func (r *Reporter) latest() collected {
 	c, age := r.collected.Get()
-	c.status = withStall(c.status, age, r.disk.StalledSince())
+	c.status = withStall(c.status, age, r.src.Disk.StalledSince())
 	return c
 }
 
@@ -52,29 +50,8 @@ func withStall(s status.Status, age time.Duration, stalledSince time.Time) statu
 }
 
 // refresh collects the status from time to time, until ctx ends.
-func (r *statusReporter) refresh(ctx context.Context) {
+func (r *Reporter) refresh(ctx context.Context) {
 	for delay := time.Duration(0); clock.Sleep(ctx, delay); delay = statusRefresh {
 		r.collected.Get()
-	}
-}
-
-// watchDisk runs the watchdog of the backing disk until ctx ends.
-func (d *daemon) watchDisk(ctx context.Context) {
-	device := diskwatch.NewDevice(d.volume.Disk.State)
-	defer device.Close()
-	d.disk.Run(ctx, device, d.log)
-}
-
-// repeatHeartbeats writes the volume's heartbeats while the disk stalls, until ctx ends. The
-// cluster would otherwise take the mount for dead, and ignore its status summary.
-func (d *daemon) repeatHeartbeats(ctx context.Context) {
-	for clock.Sleep(ctx, ownership.HeartbeatInterval/10) {
-		if !d.disk.Stalled() {
-			continue
-		}
-		err := d.volume.Owner.RepeatHeartbeat(ctx)
-		if err != nil {
-			d.log.Debug("cannot write a heartbeat while the disk stalls", "err", err)
-		}
 	}
 }

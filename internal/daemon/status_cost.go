@@ -8,11 +8,11 @@ import (
 )
 
 // addStored adds the objects that no current segment uses, and the cost of the volume's part of all objects.
-func (r *statusReporter) addStored(s *status.Status) {
-	removed := r.volume.Deleted.RemovedUsage()
+func (r *Reporter) addStored(s *status.Status) {
+	removed := r.src.Volume.Deleted.RemovedUsage()
 	s.Stored.RemovedBytes = removed.Bytes
-	if r.backup != nil {
-		s.Stored.TailBytes = r.backup.Status().StoredBytes
+	if r.src.Backup != nil {
+		s.Stored.TailBytes = r.src.Backup.Status().StoredBytes
 	}
 	twice := r.recentOverlap()
 	s.Stored.RepeatedBytes = min(twice.current, s.Stored.Bytes)
@@ -21,7 +21,7 @@ func (r *statusReporter) addStored(s *status.Status) {
 	saved := r.saved(s.Stored.SharedBytes)
 	s.Shared.SavedBytes = max(saved, s.Stored.RepeatedBytes)
 	saved = max(saved+r.saved(removed.SharedBytes), s.Stored.RepeatedBytes+inUse)
-	s.Cost = costOf(r.settings.current().Prices, s, saved)
+	s.Cost = costOf(r.src.Settings().Prices, s, saved)
 	s.Stored.RemovedBytes -= inUse
 }
 
@@ -44,10 +44,10 @@ func costOf(p config.Prices, s *status.Status, saved int64) *status.Cost {
 }
 
 // saved is [savedBytes] for this volume. Seeded segments count as adopted.
-func (r *statusReporter) saved(shared int64) int64 {
-	moved := r.metrics.Upload.Moved()
-	moved.AdoptedBytes += r.volume.Seeder.SeededBytes()
-	return savedBytes(shared, r.background.HousekeepingResult(), moved)
+func (r *Reporter) saved(shared int64) int64 {
+	moved := r.src.Metrics.Upload.Moved()
+	moved.AdoptedBytes += r.src.Volume.Seeder.SeededBytes()
+	return savedBytes(shared, r.src.Background.HousekeepingResult(), moved)
 }
 
 // savedBytes estimates how many additional bytes the store would need if the volume shared nothing.

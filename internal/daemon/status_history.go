@@ -1,32 +1,13 @@
 package daemon
 
 import (
-	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup/clusterwatch"
 )
-
-// longestHistory returns the longest period for which the removed records of any topic are kept.
-func longestHistory(c *config.Config) time.Duration {
-	longest := c.Backup.History
-	for _, rule := range c.Retention.Topic {
-		if rule.TieredStorage {
-			longest = max(longest, rule.History)
-		}
-	}
-	return longest.Std()
-}
-
-// openCatalog reads what the store has of some partitions.
-func (d *daemon) openCatalog(ctx context.Context, scope catalog.Scope) (*catalog.Catalog, error) {
-	return catalog.Open(ctx, catalog.Options{Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg), Scope: scope})
-}
 
 // historyFacts is what the components know about the history.
 type historyFacts struct {
@@ -36,17 +17,17 @@ type historyFacts struct {
 }
 
 // addHistory adds the size and the cost of the history, and the losses that it can undo.
-func (r *statusReporter) addHistory(s *status.Status) {
+func (r *Reporter) addHistory(s *status.Status) {
 	if s.Backup == nil || s.Backup.State != "on" {
 		return
 	}
-	usage := r.volume.Deleted.HistoryUsage()
-	f := historyFacts{segmentBytes: usage.Bytes, pieceBytes: r.backup.Status().HistoryBytes}
+	usage := r.src.Volume.Deleted.HistoryUsage()
+	f := historyFacts{segmentBytes: usage.Bytes, pieceBytes: r.src.Backup.Status().HistoryBytes}
 	f.savedBytes = r.saved(usage.SharedBytes)
-	if r.kafka != nil {
-		f.watcher = r.kafka.Status()
+	if r.src.Kafka != nil {
+		f.watcher = r.src.Kafka.Status()
 	}
-	f.addTo(s, r.settings.current(), r.volume.Clock.Now())
+	f.addTo(s, r.src.Settings(), r.src.Volume.Clock.Now())
 }
 
 func (f historyFacts) addTo(s *status.Status, c *config.Config, now time.Time) {

@@ -20,12 +20,12 @@ type overlap struct {
 const overlapCostFactor = 200
 
 // recentOverlap returns the volume's overlap. Unlike the rest of a status, it visits every segment.
-func (r *statusReporter) recentOverlap() overlap {
+func (r *Reporter) recentOverlap() overlap {
 	began := time.Now()
 	if last := r.overlap.Load(); last != nil && began.Before(last.expires) {
 		return *last
 	}
-	v := r.volume
+	v := r.src.Volume
 	attached := map[marker.Incarnation]bool{}
 	for incarnation, registration := range v.Sweeper.View().Registry() {
 		if registration.Shift != 0 {

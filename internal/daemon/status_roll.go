@@ -13,13 +13,13 @@ import (
 
 // rollAdvice returns what a shorter segment.ms would save on which topics, or "" unless the active
 // segments are a considerable part of the local data.
-func (r *statusReporter) rollAdvice(s *status.Status) string {
+func (r *Reporter) rollAdvice(s *status.Status) string {
 	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(volume.ReasonActive)] <= s.Bytes["local"]/4 {
 		return ""
 	}
-	c := r.settings.current()
+	c := r.src.Settings()
 	savings := map[string]retention.RollSaving{}
-	for _, p := range r.volume.Table.Partitions() {
+	for _, p := range r.src.Volume.Table.Partitions() {
 		_, local := p.Survey()
 		if len(local) == 0 || p.Reason() != "" || p.Compacted() {
 			continue

@@ -88,14 +88,6 @@ func TestHistoryInTheStatus(t *testing.T) {
 	}
 }
 
-func TestLongestHistory(t *testing.T) {
-	c := config.Default()
-	c.Retention.Topic = []config.Topic{{TieredStorage: true, History: 2 * c.Backup.History}, {History: 3 * c.Backup.History}}
-	if got := longestHistory(c); got != 48*time.Hour {
-		t.Errorf("got %s", got)
-	}
-}
-
 // Upload 1 is attached twice beside its source. The source of 2 is deleted, and so is the copy of 3.
 func TestOverlap(t *testing.T) {
 	source, copied := marker.NewIncarnation(), marker.NewIncarnation()

@@ -9,11 +9,11 @@ import (
 )
 
 // completeTopics adds what the cache and the settings know about each topic.
-func (r *statusReporter) completeTopics(topics []status.Topic) {
+func (r *Reporter) completeTopics(topics []status.Topic) {
 	for i := range topics {
 		t := &topics[i]
 		t.CachedBytes = r.cached[t.Name]
-		t.Rule = r.topics.rules.Text(t.Name)
+		t.Rule = r.src.Rules.Text(t.Name)
 		t.OldestLocal = encodable(t.OldestLocal)
 	}
 }
@@ -47,14 +47,14 @@ var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 
 // cachedBytes returns the number of cached bytes by topic. It cannot distinguish shared partitions
 // whose names end in the same 85 characters.
-func (r *statusReporter) cachedBytes() map[string]int64 {
-	own := r.volume.Table.IncarnationTopics()
+func (r *Reporter) cachedBytes() map[string]int64 {
+	own := r.src.Volume.Table.IncarnationTopics()
 	shared := map[string]string{}
 	cached := map[string]int64{}
-	for prefix, topic := range r.volume.Table.SharedTopics() {
+	for prefix, topic := range r.src.Volume.Table.SharedTopics() {
 		shared[unreadable.ReplaceAllString(prefix[max(0, len(prefix)+sharedTail-readableKey):], "_")] = topic
 	}
-	r.cache.Usage(func(readable string, bytes int64) {
+	r.src.Cache.Usage(func(readable string, bytes int64) {
 		if n := len(readable); n >= max(incarnationFrom, sharedTail) {
 			cached[cmp.Or(own[readable[n-incarnationFrom:n-incarnationTo]], shared[readable[:n-sharedTail]])] += bytes
 		}

@@ -17,7 +17,6 @@ import (
 type throughput struct {
 	uploads, backup atomic.Pointer[status.Throughput]
 	trend           atomic.Pointer[flow.Trend]    // of the uploads; nil before the first sample
-	backupSent      atomic.Int64                  // bytes
 	limits          atomic.Pointer[config.Upload] // the settings under which the rates were measured
 }
 
@@ -42,8 +41,8 @@ func (t *throughput) measuredUnder(c *config.Config) bool {
 	return limits != nil && *limits == c.Upload
 }
 
-// measureThroughput updates d.throughput until ctx ends.
-func (d *daemon) measureThroughput(ctx context.Context) {
+// measureThroughput updates r.throughput until ctx ends.
+func (r *Reporter) measureThroughput(ctx context.Context) {
 	tick := time.NewTicker(health.SampleInterval)
 	defer tick.Stop()
 	var uploads, backup flow.Window
@@ -56,37 +55,37 @@ func (d *daemon) measureThroughput(ctx context.Context) {
 		case <-tick.C:
 		}
 
-		c := d.settings.current()
-		if !d.throughput.measuredUnder(c) {
+		c := r.src.Settings()
+		if !r.throughput.measuredUnder(c) {
 			uploads, backup = flow.Window{}, flow.Window{}
 			backlog = flow.Backlog{}
 		}
 
-		s, atBandwidth := d.background.Flow()
+		s, atBandwidth := r.src.Background.Flow()
 
 		// A stall of the disk slows the requests down that read from it, which says nothing about the
 		// link.
 		stalledBefore := stalled
-		stalled = d.disk.TimeStalled()
+		stalled = r.src.Disk.TimeStalled()
 		if stalled != stalledBefore {
 			uploads, backup = flow.Window{}, flow.Window{}
-			d.conn.ForgetUploadRate()
+			r.src.Conn.ForgetUploadRate()
 		}
 
-		common := d.conn.UploadLimit()
+		common := r.src.Conn.UploadLimit()
 		if atBandwidth {
 			common = flow.Bandwidth
 		}
-		d.throughput.trend.Store(new(backlog.Add(s.Waiting, time.Now())))
-		d.throughput.uploads.Store(addSample(&uploads, s, common))
-		if d.backup != nil {
-			s = d.backup.Flow()
-			s.Sent = d.throughput.backupSent.Load()
+		r.throughput.trend.Store(new(backlog.Add(s.Waiting, time.Now())))
+		r.throughput.uploads.Store(addSample(&uploads, s, common))
+		if r.src.Backup != nil {
+			s = r.src.Backup.Flow()
+			s.Sent = r.src.BackupSent.Load()
 			s.Read = s.Sent
-			s.WaitsForDisk = d.pacers.backing.Limits(diskpace.Backup)
-			d.throughput.backup.Store(addSample(&backup, s, common))
+			s.WaitsForDisk = r.src.Pacer.Limits(diskpace.Backup)
+			r.throughput.backup.Store(addSample(&backup, s, common))
 		}
-		d.throughput.limits.Store(&c.Upload)
+		r.throughput.limits.Store(&c.Upload)
 	}
 }
 

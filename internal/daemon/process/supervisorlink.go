@@ -45,8 +45,8 @@ func (l *supervisorLink) verify() {
 }
 
 // SupervisorStatus describes the current supervisor.
-func SupervisorStatus(keeper *supervisor.Keeper) status.Supervisor {
-	return status.Supervisor{Kind: string(keeper.Kind()), PID: keeper.PID(), Why: KeptText(keeper, keptWhy)}
+func (e Env) SupervisorStatus() status.Supervisor {
+	return status.Supervisor{Kind: string(e.Keeper.Kind()), PID: e.Keeper.PID(), Why: KeptText(e.Keeper, keptWhy)}
 }
 
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before
