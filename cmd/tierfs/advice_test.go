@@ -38,7 +38,7 @@ var mentions = map[string][]string{
 	"internal/backing/guard.go":                           {"mount"},
 	"internal/backing/packed.go":                          {"mount"},
 	"internal/backing/restore.go":                         {"restore"},
-	"internal/daemon/clusterview/publisher.go":            {"status --from"},
+	"internal/daemon/mountstatus/publisher.go":            {"status --from"},
 	"internal/daemon/commands/check_offline.go":           {"mount"},
 	"internal/daemon/backingdir.go":                       {"mount"},
 	"internal/daemon/recoverytest.go":                     {"restore"},

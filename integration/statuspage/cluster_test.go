@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
-	"github.com/tierfs/tierfs/internal/daemon/clusterview"
+	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
 )
 
 func TestMain(m *testing.M) { fixture.Main(m) }
@@ -107,7 +107,7 @@ func render(s *fixture.Site, address string) string {
 			return false, err
 		}
 		defer resp.Body.Close()
-		var view clusterview.View
+		var view mountstatus.View
 		err = json.NewDecoder(resp.Body).Decode(&view)
 		return !view.DeletedRead.IsZero(), err
 	})

@@ -16,7 +16,7 @@ import (
 )
 
 // Check returns the errors with which [Mount] would refuse the resolved settings. It takes the steps of
-// startDaemon that do not change the backing directory, which is open as root, and undoes them. The
+// Start that do not change the backing directory, which is open as root, and undoes them. The
 // caller tests the store and Kafka.
 func Check(c *config.Config, root int) []error {
 	memory, err := findMemoryLimit(false, slog.New(slog.DiscardHandler))

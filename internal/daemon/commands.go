@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
 	"github.com/tierfs/tierfs/internal/recovery/check"
@@ -54,10 +55,10 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 			line.Stored = remote.StoredSize(s.Record)
 		}
 		first, last := c.volume.Table.RecordTimes(s.Segment)
-		line.First, line.Last = encodable(first), encodable(last)
+		line.First, line.Last = mountstatus.Encodable(first), mountstatus.Encodable(last)
 		line.Object = c.volume.Table.ObjectKey(s.Segment)
 		if stay := stays[i]; stay != nil {
-			line.Until = encodable(stay.Until)
+			line.Until = mountstatus.Encodable(stay.Until)
 			line.Kept = keptBy(stay)
 			line.KeptLabel = health.ReasonLabel(line.Kept)
 		}

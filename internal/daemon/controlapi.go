@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/fs/pagecache"
+	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
@@ -13,14 +14,14 @@ import (
 // controlAPI serves the control socket. It has no methods of its own: each request is a method of the
 // part that has the state for it.
 type controlAPI struct {
-	*Reporter         // status, metrics, and the page's charts and view of the cluster
-	*volumeCommands   // ls, evict, rehydrate, check, cache, seed, take-ownership
-	*attachCommands   // attach
-	*pauseSwitch      // pause, resume
-	*keyMonitor       // keys rescue
-	*reloader         // reload
-	*process.Upgrader // upgrade
-	*unmounter        // unmount
+	*mountstatus.Reporter // status, metrics, and the page's charts and view of the cluster
+	*volumeCommands       // ls, evict, rehydrate, check, cache, seed, take-ownership
+	*attachCommands       // attach
+	*pauseSwitch          // pause, resume
+	*keyMonitor           // keys rescue
+	*reloader             // reload
+	*process.Upgrader     // upgrade
+	*unmounter            // unmount
 }
 
 // connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
@@ -71,8 +72,8 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 }
 
 // newReporter needs all other parts of api, because the status describes them too.
-func (d *daemon) newReporter(started time.Time, api *controlAPI) *Reporter {
-	return NewReporter(Sources{
+func (d *daemon) newReporter(started time.Time, api *controlAPI) *mountstatus.Reporter {
+	return mountstatus.NewReporter(mountstatus.Sources{
 		Version: d.env.Version, ConfigFile: process.ConfigFileOf(d.keeper), WriteMode: d.writes.mode,
 		Started: started, Initial: d.cfg,
 

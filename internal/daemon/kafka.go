@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-
-	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/upload/backup/clusterwatch"

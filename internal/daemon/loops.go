@@ -5,16 +5,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/clock"
-	"github.com/tierfs/tierfs/internal/linux/diskwatch"
-	"github.com/tierfs/tierfs/internal/volume/ownership"
-
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskwatch"
 	"github.com/tierfs/tierfs/internal/volume"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/upload"
 )

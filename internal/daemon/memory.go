@@ -11,7 +11,6 @@ import (
 
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
-
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/cgroup"

@@ -6,18 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/bucket/summary"
-
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+
+	"golang.org/x/sys/unix"
 )
 
 // These timeouts bound the store requests of an unmount, because a host's shutdown waits for them.

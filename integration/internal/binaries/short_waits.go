@@ -16,7 +16,7 @@ import (
 var shortWaits = map[string]map[string]time.Duration{
 	"internal/bucket/owner.go":                      {"HeartbeatTimeout": 15 * time.Second},
 	"internal/bucket/tail/tail.go":                  {"ReplicationLag": 2 * time.Second},
-	"internal/daemon/clusterview/publisher.go":      {"minCheckInterval": time.Second / 2, "maxCheckInterval": time.Second, "changeInterval": time.Second},
+	"internal/daemon/mountstatus/publisher.go":      {"minCheckInterval": time.Second / 2, "maxCheckInterval": time.Second, "changeInterval": time.Second},
 	"metrics/health/lost_records.go":                {"lostWarning": 3 * time.Second},
 	"metrics/health/seeding.go":                     {"seedingShown": 3 * time.Second},
 	"internal/recovery/attach/attachdir/confirm.go": {"confirmationTTL": 20 * time.Second, "checkInterval": time.Second},

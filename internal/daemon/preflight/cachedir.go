@@ -13,10 +13,9 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/linux"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // These are the names and beginnings that every release of package chunkcache has used.

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"log/slog"
 
-	"github.com/tierfs/tierfs/internal/admin"
-
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"

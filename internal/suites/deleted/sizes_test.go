@@ -18,14 +18,14 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/clusterview"
+	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // publish writes the sizes of the mount's status summary.
 func (b *broker) publish() {
 	id := b.volume.Owner.Identity()
-	s := &summary.Summary{VolumeID: id.ID, Epoch: id.Epoch, Uploads: clusterview.SampleUploads(b.volume)}
+	s := &summary.Summary{VolumeID: id.ID, Epoch: id.Epoch, Uploads: mountstatus.SampleUploads(b.volume)}
 	s.Tails = b.backup.Status().StoredBytes
 	b.must(summary.Write(b.t.Context(), bucket.Plain(b.store), prefix, b.name, s))
 }
