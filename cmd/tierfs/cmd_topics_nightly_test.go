@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -53,8 +53,8 @@ func TestTopicsAddUpToTheStatus(t *testing.T) {
 			return !slices.ContainsFunc(c.Volumes, func(v overview.Volume) bool { return !slices.Contains(v.Problems, "paused") })
 		})
 
-		rep, _ := decoded[inventory.Report](first, 0, "topics", "--from", from)
-		clicks, orders := rep.Topics[0], rep.Topics[1]
+		report, _ := decoded[inventory.Report](first, 0, "topics", "--from", from)
+		clicks, orders := report.Topics[0], report.Topics[1]
 		total := c.Totals.Stored + c.Totals.Tails + c.Totals.Removed
 		t.Logf("clicks has %d bytes, and orders %d; the status has %+v", clicks.StoredBytes, orders.StoredBytes, c.Totals.Sizes)
 		if clicks.StoredBytes+orders.StoredBytes != total || c.Totals.Tails == 0 || c.Totals.Removed == 0 {
@@ -63,7 +63,8 @@ func TestTopicsAddUpToTheStatus(t *testing.T) {
 		if cost := *clicks.MonthlyCost + *orders.MonthlyCost; math.Abs(cost-c.Totals.Costs[0].StorageMonth) > 1e-6 {
 			t.Errorf("with store.share = %s, the rows cost %f, and the status has %+v", share, cost, c.Totals.Costs)
 		}
-		if out := first.must("topics", "--from", from); !strings.Contains(out, "  "+report.MonthlyCost(orders)+"  ") {
+		price := strings.TrimSpace(fmt.Sprintf("%.2f %s", *orders.MonthlyCost, orders.Currency))
+		if out := first.must("topics", "--from", from); !strings.Contains(out, "  "+price+"  ") {
 			t.Errorf("topics prints:\n%s", out)
 		}
 

@@ -15,7 +15,7 @@ import (
 func (t statusTable) backup(s *status.Status) {
 	switch {
 	case s.Backup != nil:
-		t.row("backup", "%s", BackupText(s))
+		t.row("backup", "%s", backupText(s))
 		for _, e := range s.BackupExcluded {
 			t.row("not backed up", "%s", health.ExclusionText(e))
 		}
@@ -31,7 +31,7 @@ func (t statusTable) backup(s *status.Status) {
 	}
 }
 
-func BackupText(s *status.Status) string {
+func backupText(s *status.Status) string {
 	b := s.Backup
 	blocked := s.StaleSeconds > 0 || !s.Disk.StalledSince.IsZero()
 	listIsUnreadable := b.AgeSeconds > 0 && b.Oldest == ""

@@ -152,3 +152,16 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestBackupText(t *testing.T) {
+	for want, b := range map[string]status.Backup{
+		"the oldest committed record that is in no store is 1m30s old, in a-0; refused": {State: "on", AgeSeconds: 90, Oldest: "a-0", Error: "refused"},
+		"no round is complete yet":                           {State: "on"},
+		"unknown: records of the last 5s may be in no store": {State: "on", AgeSeconds: 5},
+		"only Kafka": {State: "unsupported", Error: "only Kafka"},
+	} {
+		if got := backupText(&status.Status{Backup: &b}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

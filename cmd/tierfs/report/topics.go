@@ -25,7 +25,7 @@ func printTopicTable(w io.Writer, topics []inventory.Topic) error {
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tSTORED\tCOST\tOLDEST\tNEWEST\tAGE\tSTATE")
 	for _, t := range topics {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Printable(cmp.Or(t.Cluster, "-")), Printable(t.Name), Printable(cmp.Or(t.ID, "-")), storedPartitions(t),
-			t.Offsets, human.Size(t.Bytes), human.Size(t.StoredBytes), MonthlyCost(t), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+			t.Offsets, human.Size(t.Bytes), human.Size(t.StoredBytes), monthlyCost(t), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
 	}
 	return table.Flush()
 }
@@ -74,7 +74,7 @@ func storedPartitions(t inventory.Topic) string {
 	return strconv.Itoa(len(t.Partitions))
 }
 
-func MonthlyCost(t inventory.Topic) string {
+func monthlyCost(t inventory.Topic) string {
 	if t.MonthlyCost == nil {
 		return "-"
 	}
