@@ -43,7 +43,7 @@ var mentions = map[string][]string{
 	"internal/daemon/backingdir.go":                       {"mount"},
 	"internal/daemon/recoverytest.go":                     {"restore"},
 	"internal/daemon/shutdown.go":                         {"mount"},
-	"internal/daemon/process/supervise.go":                {"mount"},
+	"internal/daemon/process/kept.go":                     {"mount"},
 	"metrics/health/broker.go":                            {"restore --as"},
 	"metrics/health/cluster.go":                           {"seed"},
 	"metrics/health/reasons.go":                           {"rehydrate --off"},
