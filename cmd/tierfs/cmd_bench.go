@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/bench"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
@@ -97,16 +98,16 @@ func (p *program) bench(ctx context.Context, plan *bench.Plan, asJSON bool) erro
 	if err := plan.Print(p.stderr); err != nil {
 		return err
 	}
-	report, err := plan.Run(ctx, func(step string) {
+	result, err := plan.Run(ctx, func(step string) {
 		if _, err := fmt.Fprintln(p.stderr, "progress: "+step); err != nil {
 			cancel(err)
 		}
 	})
 	switch {
-	case len(report.Results) == 0:
+	case len(result.Results) == 0:
 		return err
 	case asJSON:
-		return errors.Join(err, printJSON(p.stdout, report))
+		return errors.Join(err, report.JSON(p.stdout, result))
 	}
-	return errors.Join(err, report.Print(p.stdout))
+	return errors.Join(err, result.Print(p.stdout))
 }

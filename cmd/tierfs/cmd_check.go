@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/commands"
@@ -21,9 +21,6 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 )
-
-// findingsPerKind is how many findings of each kind are printed without --all.
-const findingsPerKind = 3
 
 // checkOptions are the flags of `tierfs check` that are not part of the request.
 type checkOptions struct {
@@ -79,7 +76,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	addTopicFlag(cmd.Flags(), &topics, "with --from and without DIR, check only the topics that match `GLOB`")
 	cluster := cmd.Flags().String("cluster", "", "with --from and without DIR, check only the cluster with this `ID`")
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
-	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
+	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", report.FindingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.Flags().StringArrayVar(&keepLocal, "keep-local", nil,
@@ -137,9 +134,9 @@ func decisionsIn(dir string, keepLocal, keepObject []string) (decisions []check.
 // check prints the findings and repairs as they are made, and then the result.
 func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions, decisions []check.Decision) error {
 	if !show.all && !show.json {
-		what.Each = findingsPerKind
+		what.Each = report.FindingsPerKind
 	}
-	bar := p.progress("checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	bar := report.NewBar(p.stderr, "checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	printEither := func(line admin.Line, text string) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		if show.json {
@@ -148,7 +145,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		}
 		fmt.Fprintln(p.stdout, text)
 	}
-	report, restart := withoutRepeats(func(f admin.Finding) {
+	found, restart := withoutRepeats(func(f admin.Finding) {
 		f.Problem = p.advice.Complete(f.Problem)
 		f.Remedy = p.advice.Complete(f.Remedy)
 		printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
@@ -162,8 +159,8 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 			p.adviseFor(ctx, client)
 			return p.checkMountedFlags(ctx, flags, client)
 		},
-		Report:   report,
-		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
+		Report:   found,
+		Progress: func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) },
 	}
 	if show.repair {
 		run.Decisions = decisions
@@ -179,7 +176,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 	if show.json {
 		printLine(p.stdout, admin.Line{Checked: &result})
 	} else {
-		printChecked(p.advice.Writer(p.stdout), result, show)
+		report.Checked(p.advice.Writer(p.stdout), result, show.all, show.repair)
 	}
 	if result.Findings > 0 {
 		return errFound
@@ -190,37 +187,6 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 // printLine prints one JSON value on a line.
 func printLine(w io.Writer, l admin.Line) {
 	_ = json.NewEncoder(w).Encode(l) // an error means that stdout is closed
-}
-
-// printChecked prints a summary for each kind of finding, advice on repairs, and the totals, which
-// are always the last line. With --all, it prints only the totals.
-func printChecked(w io.Writer, r admin.CheckResult, show checkOptions) {
-	repairable := false
-	for _, g := range r.Groups {
-		if !show.all && g.Findings > findingsPerKind {
-			fmt.Fprintf(w, "%s (--all lists them)\n", groupSummary(g))
-		}
-		repairable = repairable || check.Repairable(check.Kind(g.Kind))
-	}
-	if repairable && !show.all && !show.repair {
-		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`")
-	}
-	fmt.Fprintf(w, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
-		english.Plural(int(r.Records), "uploaded segment", ""),
-		english.Plural(int(r.Objects), "object", ""), english.Plural(int(r.Findings), "finding", ""))
-}
-
-// groupSummary describes the findings of one kind. The group's problem has a plural verb, so it
-// is left out for a single file, whose first findings have been printed anyway.
-func groupSummary(g admin.FindingGroup) string {
-	if g.Files == 1 {
-		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
-	}
-	if check.Kind(g.Kind).IsOfPartition() {
-		return fmt.Sprintf("%s %s: %s", human.Quantity(g.Files, "partition"), g.Problem, g.Cause)
-	}
-	return fmt.Sprintf("%s in %s %s: %s",
-		human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkMountedFlags handles the setting flags of a command that the daemon carries out with the

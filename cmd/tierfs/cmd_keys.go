@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -60,7 +59,7 @@ public key. The command never overwrites a file, and does not use the store.`,
 			case err != nil:
 				return err
 			case asJSON:
-				return printJSON(p.stdout, map[string]string{"file": args[0], "recipient": recipient})
+				return report.JSON(p.stdout, map[string]string{"file": args[0], "recipient": recipient})
 			}
 			fmt.Fprintf(p.stderr, "wrote %s; keep a copy on another machine, because encrypted data is lost without it\n", args[0])
 			_, err = fmt.Fprintln(p.stdout, recipient)
@@ -192,9 +191,9 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 	case len(keys) == 0:
 		return errors.New("the store has no encryption keys; the first mount with an identity creates one")
 	case asJSON:
-		err = printJSON(p.stdout, map[string]any{"keys": keys})
+		err = report.JSON(p.stdout, map[string]any{"keys": keys})
 	default:
-		err = printKeys(p.stdout, keys, p.advice.Complete(done))
+		err = report.Keys(p.stdout, keys, p.advice.Complete(done))
 	}
 	if note := keystore.RecoveryNote(keys); note != "" {
 		fmt.Fprintln(p.stderr, "note: "+p.advice.Complete(note))
@@ -202,22 +201,5 @@ func (p *program) listKeys(ctx context.Context, ring *keystore.Ring, done string
 	if i := slices.IndexFunc(keys, func(k keystore.Info) bool { return k.Error != "" }); i >= 0 && err == nil {
 		return fmt.Errorf("%w: cannot open the store key %s: %s", codec.ErrKey, keys[i].Name, keys[i].Error)
 	}
-	return err
-}
-
-func printKeys(w io.Writer, keys []keystore.Info, done string) error {
-	var b strings.Builder
-	for _, k := range keys {
-		if k.Error != "" {
-			fmt.Fprintf(&b, "%s  unreadable: %s\n", k.Name, k.Error)
-			continue
-		}
-		fmt.Fprintf(&b, "%s  %s%s, created %s\n", k.Name, strings.ReplaceAll(k.State, "decrypt_only", "readable (this identity is not a writer)"),
-			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
-		for _, r := range k.Recipients {
-			fmt.Fprintf(&b, "  recipient %s%s\n", r, when(slices.Contains(k.Writers, r), " (writer)"))
-		}
-	}
-	_, err := io.WriteString(w, b.String()+when(done != "", done+"\n"))
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
@@ -53,15 +54,15 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 	}
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 		show := func() error {
-			report, err := overview.Read(ctx, s, c.Store.Prefix)
+			result, err := overview.Read(ctx, s, c.Store.Prefix)
 			if err != nil {
 				return fmt.Errorf("%s: %w", location, err)
 			}
-			if len(report.Clusters) == 0 {
+			if len(result.Clusters) == 0 {
 				return catalog.NoVolumesError(location, c.Store.Prefix)
 			}
-			report.NameStore(p.advice)
-			return p.showClusters(report, location, o)
+			result.NameStore(p.advice)
+			return p.showClusters(result, location, o)
 		}
 		if !o.watch {
 			return show()
@@ -78,7 +79,7 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 			return fmt.Errorf("%s: no volume has the cluster id %q; omit --cluster to show all clusters", location, o.cluster)
 		}
 		if other := r.Cluster(""); other != nil {
-			p.warn(fmt.Sprintf("left out %s with an unknown cluster id; omit --cluster to show all", quantity(len(other.Volumes), "volume")))
+			p.warn(fmt.Sprintf("left out %s with an unknown cluster id; omit --cluster to show all", human.Quantity(int64(len(other.Volumes)), "volume")))
 		}
 		r.Clusters = []overview.Cluster{*selected}
 	}
@@ -88,11 +89,11 @@ func (p *program) showClusters(r *overview.Report, location string, o statusOpti
 	}
 	switch {
 	case o.json && o.check:
-		err = printJSON(p.stdout, problems)
+		err = report.JSON(p.stdout, problems)
 	case o.json:
-		err = printJSON(p.stdout, r)
+		err = report.JSON(p.stdout, r)
 	default:
-		err = printClusters(p.stdout, r, location, o.check)
+		err = report.Clusters(p.stdout, r, location, o.check)
 	}
 	isError := func(p overview.Problem) bool { return p.Severity == status.SeverityError }
 	if o.check && err == nil && slices.ContainsFunc(problems, isError) {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -62,7 +63,8 @@ func TestTopicsAddUpToTheStatus(t *testing.T) {
 		if cost := *clicks.MonthlyCost + *orders.MonthlyCost; math.Abs(cost-c.Totals.Costs[0].StorageMonth) > 1e-6 {
 			t.Errorf("with store.share = %s, the rows cost %f, and the status has %+v", share, cost, c.Totals.Costs)
 		}
-		if out := first.must("topics", "--from", from); !strings.Contains(out, "  "+monthlyCost(orders)+"  ") {
+		price := strings.TrimSpace(fmt.Sprintf("%.2f %s", *orders.MonthlyCost, orders.Currency))
+		if out := first.must("topics", "--from", from); !strings.Contains(out, "  "+price+"  ") {
 			t.Errorf("topics prints:\n%s", out)
 		}
 

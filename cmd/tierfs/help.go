@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -37,7 +39,7 @@ func printUsage(cmd *cobra.Command) error {
 	fmt.Fprintln(w, "\nFlags:")
 	for _, f := range visibleFlags(cmd) {
 		term, text := describeFlag(f)
-		for _, line := range wrapText(text, flagTextWidth) {
+		for _, line := range report.WrapText(text, flagTextWidth) {
 			fmt.Fprintf(w, "  %s\t%s\n", term, line)
 			term = ""
 		}
@@ -135,8 +137,16 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	typed := strings.ToLower(args[0])
 	names := commandNamesOf(cmd)
-	if near := human.SuggestName(orElse(commandSynonyms[typed], typed), names); near != "" {
+	if near := human.SuggestName(cmp.Or(commandSynonyms[typed], typed), names); near != "" {
 		return fmt.Errorf("unknown command %q; did you mean `%s %s`?", args[0], cmd.CommandPath(), near)
 	}
 	return fmt.Errorf("unknown command %q; `%s` lists the commands", args[0], helpLine(cmd))
+}
+
+// when returns text if the condition is true, and "" otherwise.
+func when(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
 }

@@ -4,7 +4,10 @@ import (
 	"bufio"
 	"os"
 	"os/exec"
+	"regexp"
 	"testing"
+
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 )
 
 func replaceFile(t *testing.T, name string, content []byte) {
@@ -58,3 +61,8 @@ const (
 	through   = "through"
 	writeback = "writeback"
 )
+
+// withoutProgress removes the progress lines, which a command prints if the machine is slow.
+func withoutProgress(stderr string) string {
+	return regexp.MustCompile(`(?m)^`+report.ProgressPrefix+`.*\n`).ReplaceAllString(stderr, "")
+}

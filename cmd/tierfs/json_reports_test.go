@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/cmd/tierfs/bench"
 	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
@@ -28,13 +29,13 @@ import (
 func TestJSONReports(t *testing.T) {
 	const golden = "testdata/json_reports.txt"
 	var lines []string
-	for name, report := range map[string]any{
+	for name, value := range map[string]any{
 		"attach": attach.Report{}, "attach-generate": attach.Proposal{}, "bench": bench.Report{}, "drill": drill.Report{},
-		"estimate": estimate.Result{}, "evict": evictReport{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
+		"estimate": estimate.Result{}, "evict": report.Eviction{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
 		"realign": realign.Report{}, "restore": restoreReport{}, "status": status.Status{}, "status-cluster": overview.Report{},
 		"stream": admin.Line{}, "topics": inventory.Report{},
 	} {
-		lines = append(lines, jsonFields(name, reflect.TypeOf(report), false)...)
+		lines = append(lines, jsonFields(name, reflect.TypeOf(value), false)...)
 	}
 	slices.Sort(lines)
 	want := strings.Join(lines, "\n") + "\n"
@@ -78,7 +79,10 @@ func jsonFields(path string, t reflect.Type, optional bool) (lines []string) {
 		case f.Anonymous && name == "":
 			lines = append(lines, jsonFields(path, f.Type, false)...)
 		case f.IsExported() && name != "-":
-			lines = append(lines, jsonFields(path+"."+orElse(name, f.Name), f.Type, strings.Contains(options, "omit"))...)
+			if name == "" {
+				name = f.Name
+			}
+			lines = append(lines, jsonFields(path+"."+name, f.Type, strings.Contains(options, "omit"))...)
 		}
 	}
 	return lines

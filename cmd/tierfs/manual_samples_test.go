@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -30,14 +31,14 @@ func TestSampleOfAStatus(t *testing.T) {
 	s.Problems = health.Problems(s, now)[:1] // the others are those of an empty status
 
 	var out strings.Builder
-	printProblems(&out, s, now)
+	report.Problems(&out, s, now)
 	wantSample(t, "operate.md", out.String())
 }
 
 func TestSampleOfAnAttach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(sampleTime().Add(40*time.Minute + 10*time.Second)))
-		report := &attach.Report{
+		result := &attach.Report{
 			Topics: []attach.TopicResult{
 				{Name: "orders", Partitions: []attach.PartitionResult{{}, {Partition: 1}, {Partition: 2, End: 48120, Missing: 57}}},
 				{Name: "payments", Partitions: []attach.PartitionResult{{Aborted: []int64{9031}}}},
@@ -48,7 +49,7 @@ func TestSampleOfAnAttach(t *testing.T) {
 
 		var out strings.Builder
 		r := &attachRequest{p: &program{stdout: &out}}
-		must(t, r.printAttached(report))
+		must(t, r.showAttached(result))
 		wantSample(t, "recover.md", out.String())
 	})
 }

@@ -42,7 +42,7 @@ func (p *program) mountHelper(args []string) (status int) {
 	if err == nil {
 		err = h.run(p)
 	}
-	p.report(err)
+	p.printError(err)
 	return helperStatus(err)
 }
 
@@ -201,6 +201,6 @@ func (p *program) unmountHelper(args []string) (status int) {
 	default:
 		err = ctl.UnmountAt(p.runDir, flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
 	}
-	p.report(err)
+	p.printError(err)
 	return helperStatus(err)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Check returns the errors with which [Mount] would refuse the resolved settings. It takes the steps of
-// startDaemon that do not change the backing directory, which is open as root, and undoes them. The
+// Start that do not change the backing directory, which is open as root, and undoes them. The
 // caller tests the store and Kafka.
 func Check(c *config.Config, root int) []error {
 	memory, err := findMemoryLimit(false, slog.New(slog.DiscardHandler))
@@ -29,14 +29,14 @@ func Check(c *config.Config, root int) []error {
 
 // tryCacheDir opens the cache directory, closes it, and removes the directories that it has created.
 func tryCacheDir(c *config.Config, root int) error {
-	if packed, _ := backing.IsPacked(root); packed && ownCachePath(c) != "" { // the mount unpacks .tierfs first
+	if packed, _ := backing.IsPacked(root); packed && preflight.OwnCachePath(c) != "" { // the mount unpacks .tierfs first
 		return nil
 	}
 	var missing []string
 	for dir := c.Cache.Path; errors.Is(unix.Access(dir, unix.F_OK), unix.ENOENT); dir = filepath.Dir(dir) {
 		missing = append(missing, dir)
 	}
-	if missing != nil && ownCachePath(c) != "" {
+	if missing != nil && preflight.OwnCachePath(c) != "" {
 		return nil
 	}
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -18,9 +19,9 @@ import (
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/crashpoint"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/replication"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -38,25 +39,21 @@ import (
 
 // daemon opens the components of one mount, connects them, and closes them in reverse order.
 type daemon struct {
-	options  Options
-	cores    int            // see process.cores
+	env      process.Env
 	cfg      *config.Config // the same as settings.initial
 	settings *liveSettings
-	level    *slog.LevelVar
 	log      *slog.Logger
-	step     func(string) // see volume.Options.Step
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
 	clock    *clock.Clock
 	access   rootAccess
 
 	keeper         *supervisor.Keeper
-	supervisor     *supervisorLink
 	takeover       bool // this process took over a running mount
 	ended          bool // the mount is gone
 	decommissioned bool // the volume was removed from the store
 
-	// startDaemon sets these fields.
+	// open sets these fields.
 	sysWasReadOnly bool
 	flusher        *pagecache.Flusher
 	guardFlusher   *pagecache.Flusher // the guard's own, so that it never waits for another file's fsync
@@ -88,7 +85,7 @@ type daemon struct {
 	background *upload.Background
 	manifests  *upload.Manifests
 	backup     *backup.Backup // may be nil
-	throughput throughput
+	backupSent atomic.Int64   // bytes
 	disk       diskwatch.Watchdog
 	topics     *topicRules
 	recovery   *recoveryTester
@@ -97,23 +94,34 @@ type daemon struct {
 	closers closerStack
 }
 
-// startDaemon mounts, or takes over a running mount.
+// Start implements [process.Options.Start].
+func Start(ctx context.Context, env process.Env, c *config.Config) (*process.Daemon, error) {
+	d, err := open(ctx, env, c)
+	if err != nil {
+		return nil, err
+	}
+	return &process.Daemon{
+		Server: d.server, Upgrader: d.api.Upgrader, Describe: d.describe, Watch: d.watch,
+		Reload: d.api.reloader.hangup, Unmount: d.api.unmounter.detach, End: d.end,
+	}, nil
+}
+
+// open mounts, or takes over a running mount.
 //
 // A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
-func (p *process) startDaemon(ctx context.Context, keeper *supervisor.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, err error) {
+	keeper, log := env.Keeper, env.Log
 	d := &daemon{
-		clock: clock.New(clock.System),
-		cfg:   c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), options: p.Options,
-		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
-		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
+		env: env, cfg: c, settings: &liveSettings{initial: c}, log: log, keeper: keeper, takeover: keeper.Has(process.KeptFuse),
+		clock: clock.New(clock.System), registry: prometheus.NewRegistry(),
 	}
 	d.rules = settings.NewRules(d.settings.current)
 	d.sysWasReadOnly = preflight.SysReadOnly()
-	d.flusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
 	d.closers.push(d.flusher.Close)
-	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
 	d.closers.push(d.guardFlusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -148,7 +156,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *supervisor.Keeper, c 
 	d.dir.location = d.conn.Location
 	d.kafka = d.newKafkaWatcher()
 	d.cluster = d.newCluster()
-	raiseFileLimit(log)
+	process.RaiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
@@ -193,14 +201,14 @@ func (d *daemon) openBackingDir() (err error) {
 	if d.takeover {
 		return nil
 	}
-	return errors.Join(d.keeper.Put(keptBackingDir, d.dir.FD), d.keeper.Put(keptTable, d.table.FD()))
+	return errors.Join(d.keeper.Put(process.KeptBackingDir, d.dir.FD), d.keeper.Put(process.KeptTable, d.table.FD()))
 }
 
 func (d *daemon) openTable() (*session.Table, error) {
 	if !d.takeover {
 		return session.NewTable()
 	}
-	fd, err := inherit(d.keeper, keptTable)
+	fd, err := process.Inherit(d.keeper, process.KeptTable)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +249,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	if d.takeover {
 		return nil
 	}
-	return d.keeper.Put(keptLock, d.volume.Disk.LockFD())
+	return d.keeper.Put(process.KeptLock, d.volume.Disk.LockFD())
 }
 
 // closeCache closes the cache. An error is only logged, because losing the saved access times must
@@ -255,11 +263,11 @@ func (d *daemon) closeCache() error {
 
 func (d *daemon) openCacheDir() (int, error) {
 	if d.takeover {
-		return inherit(d.keeper, keptCache)
+		return process.Inherit(d.keeper, process.KeptCache)
 	}
 	dir, err := openCacheDir(d.cfg, d.dir.FD)
 	if err == nil {
-		err = d.keeper.Put(keptCache, dir)
+		err = d.keeper.Put(process.KeptCache, dir)
 	}
 	return dir, err
 }
@@ -268,10 +276,10 @@ func (d *daemon) openCacheDir() (int, error) {
 // uses it.
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
-		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Daemon: &d.api, RunDir: d.env.RunDir, Volume: d.volume.Owner.Identity().ID, Listen: d.cfg.Admin.Listen,
 		Metrics: d.registry, MayList: d.access.mayList, Ready: d.ready, Log: d.log,
 	}
-	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
+	for name, file := range map[string]**os.File{process.KeptControl: &o.Control, process.KeptMonitoring: &o.Monitoring} {
 		if fd, ok := d.keeper.Take(name); ok {
 			*file = os.NewFile(uintptr(fd), name)
 		}
@@ -285,8 +293,8 @@ func (d *daemon) listen() (err error) {
 		return nil
 	}
 	return d.admin.Lend(
-		func(fd int) error { return d.keeper.Put(keptControl, fd) },
-		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) },
+		func(fd int) error { return d.keeper.Put(process.KeptControl, fd) },
+		func(fd int) error { return d.keeper.Put(process.KeptMonitoring, fd) },
 	)
 }
 
@@ -294,8 +302,8 @@ func (d *daemon) listen() (err error) {
 // own.
 func (d *daemon) closeSockets() error {
 	err := d.admin.Close()
-	if d.api.statusReporter != nil {
-		d.api.statusReporter.collected.Wait()
+	if d.api.Reporter != nil {
+		d.api.Reporter.Wait()
 	}
 	return err
 }
@@ -329,7 +337,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		PageCache:   d.pageCache,
 		KeepWrites:  keepWrites(d.cfg),
 		Seeder:      d.seeder,
-		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
+		Opened:      func(fuse int) error { return d.keeper.Put(process.KeptFuse, fuse) },
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
@@ -345,12 +353,12 @@ func (d *daemon) mount(ctx context.Context) error {
 		return d.recordWriteMode(why)
 	}
 	d.watchReplication(&o)
-	o.Crash, err = watchCrashes(d.keeper)
+	o.Crash, err = process.WatchCrashes(d.keeper)
 	if err != nil {
 		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
 	}
 	if d.takeover {
-		o.Fuse, err = inherit(d.keeper, keptFuse)
+		o.Fuse, err = process.Inherit(d.keeper, process.KeptFuse)
 		if err != nil {
 			return err
 		}
@@ -367,23 +375,34 @@ func (d *daemon) mount(ctx context.Context) error {
 	return nil
 }
 
-// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
-func raiseFileLimit(log *slog.Logger) {
-	limit, err := supervisor.RaiseFileLimit()
-	switch {
-	case err != nil:
-		log.Warn("cannot raise the open file limit", "err", err)
-	case limit < 65536:
-		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
-	}
-}
-
 // inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
 // previous daemon's descriptor, because the path leads into the mount.
 func inheritBackingDir(keeper *supervisor.Keeper) (*preflight.BackingDir, error) {
-	fd, err := inherit(keeper, keptBackingDir)
+	fd, err := process.Inherit(keeper, process.KeptBackingDir)
 	if err != nil {
 		return nil, err
 	}
 	return &preflight.BackingDir{FD: fd, Known: true}, nil
+}
+
+// checkLiveness acquires and releases the volume's locks, so it blocks if they are deadlocked.
+func (d *daemon) checkLiveness() {
+	d.volume.Ping()
+	if d.env.Step != nil {
+		d.env.Step("alive")
+	}
+}
+
+// describe returns the log line about a successful startup.
+func (d *daemon) describe() (message string, args []any) {
+	message, args = "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
+		"volume", d.volume.Owner.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+	if d.takeover {
+		message = "took the mount over"
+		args = append(args, "takeovers", d.table.Takeovers())
+	}
+	if d.writes.why != "" {
+		args = append(args, "because", d.writes.why)
+	}
+	return message, args
 }

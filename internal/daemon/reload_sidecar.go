@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 )
 
 const (
@@ -50,11 +51,11 @@ func (r *reloader) watchSettings(ctx context.Context) {
 func (r *reloader) settingsVersion() (version string, applied bool) {
 	r.settings.reloading.Lock()
 	defer r.settings.reloading.Unlock()
-	from, err := readOrigin(r.keeper)
+	from, err := process.ReadOrigin(r.keeper)
 	if err != nil {
 		return err.Error(), false
 	}
-	c, err := config.Load(config.Input{File: from.File, Env: r.options.Environ, Flags: from.Flags})
+	c, err := config.Load(config.Input{File: from.File, Env: r.environ, Flags: from.Flags})
 	if err != nil {
 		return err.Error(), false
 	}

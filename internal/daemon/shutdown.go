@@ -6,15 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+
+	"golang.org/x/sys/unix"
 )
 
 // These timeouts bound the store requests of an unmount, because a host's shutdown waits for them.
@@ -31,7 +33,7 @@ func (d *daemon) end() error {
 		d.api.unmounter.finish(admin.UnmountResult{})
 		return err
 	}
-	d.supervisor.notify("stopping", d.keeper.Stopping)
+	d.env.NotifyStopping()
 	d.ended = true
 	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
 	d.api.unmounter.finish(d.finishVolume())
@@ -108,7 +110,7 @@ func (d *daemon) decommission(ctx context.Context) error {
 
 // decommissionFix returns what an operator can do after an error. ready is set if no file needs the store.
 func (d *daemon) decommissionFix(ready bool, err error) string {
-	advice := storeconn.Advice(d.cfg, human.Flag("--config", configFileOf(d.keeper)))
+	advice := storeconn.Advice(d.cfg, human.Flag("--config", process.ConfigFileOf(d.keeper)))
 	gc := fmt.Sprintf("if no other copy of this directory needs the objects, run `tierfs gc %s --yes %s` after 15 minutes, "+
 		"with credentials that allow deletion", advice.From(), d.volume.Owner.Identity().Name)
 	repeat := fmt.Sprintf("mount again, run `tierfs rehydrate --off %s`, and unmount", human.ShellQuote(d.cfg.Mount.Mountpoint))
@@ -154,4 +156,18 @@ func (d *daemon) stillMounted() error {
 		return fmt.Errorf("%s: the kernel closed the FUSE connection; run `tierfs mount` again to replace the dead mount", point)
 	}
 	return err
+}
+
+// deleteSummary deletes the summary of a volume that is about to be decommissioned. Afterwards, a
+// directory store would no longer be recognized as the volume's. Readers ignore a summary that remains.
+func (d *daemon) deleteSummary(ctx context.Context) {
+	if d.volume.Owner.Err() != nil {
+		return
+	}
+	name := d.volume.Owner.Identity().Name
+	key := summary.Key(d.cfg.Store.Prefix, name)
+	if err := d.conn.Unobserved().Delete(ctx, key); err != nil {
+		d.log.Info("the volume's status summary stays in the store; `tierfs gc --from STORE "+name+" --yes` can delete it",
+			"object", key, "err", err)
+	}
 }

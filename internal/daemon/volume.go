@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
+	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -37,7 +38,7 @@ func (d *daemon) openVolumeDir(ctx context.Context) (*volume.Volume, error) {
 	c := d.cfg
 	d.compressor = &compressor{
 		skipLog:  rate.Sometimes{Interval: skipLogInterval},
-		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
+		settings: d.settings, cores: d.env.Cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
 		diskFull: func() bool { return d.volume.Disk.Reserve.Full() }, // the volume is not open yet
 	}
 	o := d.volumeOptions()
@@ -53,7 +54,7 @@ func (d *daemon) openVolumeDir(ctx context.Context) (*volume.Volume, error) {
 		o.DirtyCap = d.maxDirty
 	}
 	if d.takeover {
-		lock, err := inherit(d.keeper, keptLock)
+		lock, err := process.Inherit(d.keeper, process.KeptLock)
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +106,7 @@ func (d *daemon) volumeOptions() volume.Options {
 		Clock:         d.clock,
 		Log:           d.log,
 		Metrics:       d.metrics.Tier,
-		Step:          d.step,
+		Step:          d.env.Step,
 	}
 	if c.Backup.Enabled {
 		o.History = d.history
