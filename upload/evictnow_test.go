@@ -109,7 +109,7 @@ func TestEvictNowBehindTheBackground(t *testing.T) {
 		onlyA := func(topic string) bool { return topic == "a" }
 		r, err := w.b.Evictor.EvictNow(w.t.Context(), onlyA, true, nil)
 		w.do(err)
-		three := evict.Amount{3, 3 * segmentSize}
+		three := evict.Amount{Segments: 3, Bytes: 3 * segmentSize}
 		if r.Uploaded != (evict.Amount{}) || r.UploadedBefore != three || r.Evicted != three || r.EvictedBefore != (evict.Amount{}) {
 			t.Errorf("first: %+v", r)
 		}

@@ -81,7 +81,7 @@ func TestRehydrate(t *testing.T) {
 		var done, total int64
 		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
 		w.do(err)
-		three := evict.Amount{3, 3 * segmentSize}
+		three := evict.Amount{Segments: 3, Bytes: 3 * segmentSize}
 		if r.Back != three || r.GivenUp.Segments != 0 || len(r.Stayed) != 0 || done != total || total != three.Bytes {
 			t.Errorf("%+v, progress %d of %d", r, done, total)
 		}
@@ -193,7 +193,7 @@ func TestRehydrateNoSpace(t *testing.T) {
 		used.Store(total/100*90 - 2*segmentSize)
 		_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Off: true})
 		var noSpace *evict.NoSpaceError
-		if !errors.As(err, &noSpace) || *noSpace != (evict.NoSpaceError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
+		if !errors.As(err, &noSpace) || *noSpace != (evict.NoSpaceError{Segments: 3, Need: 3 * segmentSize, Room: 2 * segmentSize, Percent: 90}) {
 			t.Errorf("%v", err)
 		}
 		w.want("a-0", "rrrl")
@@ -250,7 +250,7 @@ func TestRehydrateFailures(t *testing.T) {
 		r, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
-		if want := map[layout.Reason]evict.Amount{status.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
+		if want := map[layout.Reason]evict.Amount{status.ReasonLost: {Segments: 1, Bytes: segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
 		if _, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Topics: only("none")}); !errors.Is(err, evict.ErrNoTopic) {
