@@ -256,7 +256,7 @@ soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
-	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./internal/objstore/... ./internal/recovery/attach ./cmd/tierfs/bench ./cmd/tierfs/estimate ./upload/backup/clusterwatch ./internal/daemon/process ./internal/daemon/commands ./internal/daemon ./internal/broker/kafkaclient ./internal/daemon/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./internal/objstore/... ./internal/recovery/attach ./cmd/tierfs/bench ./cmd/tierfs/estimate ./upload/backup/clusterwatch ./internal/daemon/process ./internal/daemon/volumeops ./internal/daemon ./internal/broker/kafkaclient ./internal/daemon/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/iggy
 	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
 	"github.com/tierfs/tierfs/chunkcache/internal/scan"
 	"github.com/tierfs/tierfs/chunkcache/internal/space"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -105,7 +105,7 @@ type Options struct {
 	Buffers       int64
 	BufferLimiter BufferLimiter // may be nil
 	// Pacer makes the cache's writes yield to a broker on the same disk. Only a mount sets it.
-	Pacer *diskpace.Pacer
+	Pacer *diskpacer.Pacer
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil

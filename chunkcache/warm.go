@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // warmAttempts is how many times Warm fetches a chunk that does not reach the disk.
@@ -47,7 +47,7 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 	c.mu.Unlock()
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
-	w.slots = c.opts.Pacer.NewSlots(diskpace.Warm, max(1, parallel))
+	w.slots = c.opts.Pacer.NewSlots(diskpacer.Warm, max(1, parallel))
 	err := w.queue(groupCtx, group, targets)
 	err = cmp.Or(group.Wait(), err, w.unreadable)
 	result.Fetched = w.fetched
@@ -60,7 +60,7 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 // warmer is the state of one call of Warm.
 type warmer struct {
 	c            *Cache
-	slots        *diskpace.Slots
+	slots        *diskpacer.Slots
 	space, files int64 // the remaining capacity of the cache, in bytes and files
 
 	mu            sync.Mutex // guards the following fields

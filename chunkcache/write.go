@@ -8,7 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache/internal/chunkfile"
 	"github.com/tierfs/tierfs/chunkcache/internal/fetch"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // persist writes a complete load to the disk. If that is not possible, the data stays in memory for
@@ -83,14 +83,14 @@ func (c *Cache) write(e *extent, l *load) *chunkfile.File {
 
 // writeData writes the bytes of a load at off, at the pace that the broker leaves.
 func (c *Cache) writeData(l *load, fd int, off int64) error {
-	work := diskpace.Cache
+	work := diskpacer.Cache
 	if l.Class == fetch.Warming {
-		work = diskpace.Warm
+		work = diskpacer.Warm
 	}
 	ctx := c.opts.Pacer.For(c.ctx, work)
 
 	if l.direct {
-		return diskpace.Write(ctx, off, l.length(), func(at, n int64) error { return chunkfile.PwriteDirect(fd, l.buf[at-off:][:n], at) })
+		return diskpacer.Write(ctx, off, l.length(), func(at, n int64) error { return chunkfile.PwriteDirect(fd, l.buf[at-off:][:n], at) })
 	}
 	if c.opts.Pacer == nil {
 		return chunkfile.Pwrite(fd, l.buf, off)
@@ -98,13 +98,13 @@ func (c *Cache) writeData(l *load, fd int, off int64) error {
 
 	// Copying a whole chunk into the page cache at once would take a core from the broker for 10 ms.
 	for rest := l.buf; len(rest) > 0; {
-		piece := rest[:min(len(rest), int(diskpace.MinRequest-off%diskpace.MinRequest))]
+		piece := rest[:min(len(rest), int(diskpacer.MinRequest-off%diskpacer.MinRequest))]
 		if err := chunkfile.Pwrite(fd, piece, off); err != nil {
 			return err
 		}
 
 		// Close does not wait, and the kernel writes the rest.
-		if err := diskpace.WriteBack(ctx, fd, off, int64(len(piece))); err != nil && c.ctx.Err() == nil {
+		if err := diskpacer.WriteBack(ctx, fd, off, int64(len(piece))); err != nil && c.ctx.Err() == nil {
 			return err
 		}
 		off += int64(len(piece))
@@ -146,7 +146,7 @@ func (c *Cache) diskKeepsUp(l *load) bool {
 	switch {
 	case c.writing == 0:
 		return true
-	case l.Class != fetch.Warming && pacer.Limits(diskpace.Cache, diskpace.Warm): // Warm limits itself
+	case l.Class != fetch.Warming && pacer.Limits(diskpacer.Cache, diskpacer.Warm): // Warm limits itself
 		isWanted := c.policy.KeepScans && !pacer.Yields()
 		return isWanted || c.writing+l.length() <= c.sched.Memory.ForBusyDisk()
 	}

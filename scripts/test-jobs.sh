@@ -19,7 +19,7 @@ source scripts/test-common.sh
 # These packages start real programs, or link the providers' SDKs or the Kafka client, which take
 # minutes to compile with the race detector. `make soak` covers the product code.
 not_raced='/(cmd|integration|internal/(tools|objstore/(azure|backend|gcs|s3)))(/|$)'
-not_raced+='|/(daemon|daemon/(commands|process|storeconn)|attach|clusterwatch|kafkaclient)$'
+not_raced+='|/(daemon|daemon/(process|storeconn|volumeops)|attach|clusterwatch|kafkaclient)$'
 
 # part_of KIND PACKAGE prints the part of a job, and its width. Split a part that nears 30 minutes on
 # two cores. The last pattern of each group takes the new packages.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
@@ -99,7 +99,7 @@ func New(opt Options) *Background {
 // flight have been aborted and their intents have become tombstones. Run may be called only once.
 func (b *Background) Run(ctx context.Context) error {
 	defer b.Gate.Stop()
-	ctx = b.volume.Pacer.For(ctx, diskpace.Upload)
+	ctx = b.volume.Pacer.For(ctx, diskpacer.Upload)
 	b.checkResources()
 
 	var g errgroup.Group

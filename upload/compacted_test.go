@@ -20,8 +20,8 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -298,7 +298,7 @@ func TestCompactedRestoreAndSeed(t *testing.T) {
 		w.do(err)
 		w.do(lock.File.AdmitStartup(1))
 		lock.File.Opened(true)
-		found, err := seeder.Find(w.t.Context(), seeder.FindOptions{Volume: w.v, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
+		found, err := replicaseed.Find(w.t.Context(), replicaseed.FindOptions{Volume: w.v, Store: bucket.Plain(w.store), Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
 		w.do(err)
 		w.do(found[0].Seed(w.t.Context(), w.v, func() {}))
 		w.wantCompactedDirectory(w.path, b.segments)

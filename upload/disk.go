@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/upload/evict"
 )
 
@@ -17,9 +17,9 @@ func (b *Background) checkResources() {
 // paced returns the context for the disk reads of an attempt.
 func (u *uploader) paced(ctx context.Context, a *attempt) context.Context {
 	if a.urgent {
-		return u.b.volume.Pacer.For(ctx, diskpace.Evict)
+		return u.b.volume.Pacer.For(ctx, diskpacer.Evict)
 	}
-	return u.b.volume.Pacer.For(ctx, diskpace.Upload)
+	return u.b.volume.Pacer.For(ctx, diskpacer.Upload)
 }
 
 // runningBytes returns the size of the segments that are being uploaded from memory. The caller

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
@@ -31,7 +31,7 @@ func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
 	u := b.uploader
 	atBandwidth = b.options().Bandwidth != flow.Unlimited && u.limiter.Tokens() < float64(u.limiter.Burst())/2
 	s.Limit = u.currentLimit(time.Now())
-	s.WaitsForDisk = b.volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) && u.active() > 0
+	s.WaitsForDisk = b.volume.Pacer.Limits(diskpacer.Upload, diskpacer.Evict) && u.active() > 0
 	if s.WaitsForDisk {
 		s.Limit = cmp.Or(s.Limit, status.LimitDiskOrCPU)
 	}

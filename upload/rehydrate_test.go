@@ -193,7 +193,7 @@ func TestRehydrateNoSpace(t *testing.T) {
 		used.Store(total/100*90 - 2*segmentSize)
 		_, err := w.b.Evictor.Rehydrate(w.t.Context(), evict.RehydrateOptions{Off: true})
 		var noSpace *evict.NoSpaceError
-		if !errors.As(err, &noSpace) || *noSpace != (evict.NoSpaceError{Segments: 3, Need: 3 * segmentSize, Room: 2 * segmentSize, Percent: 90}) {
+		if !errors.As(err, &noSpace) || *noSpace != (evict.NoSpaceError{Segments: 3, Need: 3 * segmentSize, Free: 2 * segmentSize, Percent: 90}) {
 			t.Errorf("%v", err)
 		}
 		w.want("a-0", "rrrl")

@@ -39,7 +39,7 @@ var mentions = map[string][]string{
 	"internal/backing/packed.go":                          {"mount"},
 	"internal/backing/restore.go":                         {"restore"},
 	"internal/daemon/mountstatus/publisher.go":            {"status --from"},
-	"internal/daemon/commands/check_offline.go":           {"mount"},
+	"internal/daemon/volumeops/check_offline.go":          {"mount"},
 	"internal/daemon/backingdir.go":                       {"mount"},
 	"internal/daemon/recoverytest.go":                     {"restore"},
 	"internal/daemon/shutdown.go":                         {"mount"},

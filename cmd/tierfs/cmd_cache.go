@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -80,15 +80,15 @@ func (p *program) pathsOrOnlyMount(paths []string) ([]string, error) {
 }
 
 func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) error {
-	targets, err := commands.CacheTargets(p.runDir, paths)
+	targets, err := volumeops.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	bar := report.NewBar(p.stderr, "dropping segments", progressbar.OptionShowBytes(false))
-	d, err := acrossTakeovers(p, bar, func() (commands.Dropped, error) {
-		return commands.DropCache(ctx, targets, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
+	d, err := acrossTakeovers(p, bar, func() (volumeops.Dropped, error) {
+		return volumeops.DropCache(ctx, targets, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
 	})
-	if err = errors.Join(err, bar.Exit()); err != nil && d == (commands.Dropped{}) {
+	if err = errors.Join(err, bar.Exit()); err != nil && d == (volumeops.Dropped{}) {
 		return err
 	}
 	if asJSON {
@@ -143,14 +143,14 @@ command again to continue.`,
 }
 
 func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, topics config.TopicFilter, asJSON bool) error {
-	targets, err := commands.CacheTargets(p.runDir, paths)
+	targets, err := volumeops.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	what := admin.CacheRequest{Since: since, Topic: topics.Encode()}
 	bar := report.NewBar(p.stderr, "warming")
 	r, err := acrossTakeovers(p, bar, func() (admin.WarmResult, error) {
-		return commands.WarmCaches(ctx, targets, what, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
+		return volumeops.WarmCaches(ctx, targets, what, func(at admin.Progress) { report.ShowProgress(bar, at.Done, at.Total) })
 	})
 	err = errors.Join(err, bar.Exit())
 	if err == nil { // only now have the daemons read all directories

@@ -18,7 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
-	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
@@ -53,7 +53,7 @@ func TestCacheDropAndWarm(t *testing.T) {
 	defer open.Close()
 	w.readBack()
 	for path, want := range map[string]int{w.backingDir: 3, filepath.Dir(first): 3, first: 1} {
-		d, _ := decoded[commands.Dropped](w, 0, "cache", "drop", path, first)
+		d, _ := decoded[volumeops.Dropped](w, 0, "cache", "drop", path, first)
 		if d.ChunkCacheBytes != int64(want*each) || d.PageCacheBytes < d.ChunkCacheBytes || d.RemoteSegments != int64(want) {
 			t.Errorf("drop %s: %+v", path, d)
 		}

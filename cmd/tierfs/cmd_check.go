@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/commands"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
@@ -150,7 +150,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, dir string, wh
 		f.Remedy = p.advice.Complete(f.Remedy)
 		printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
 	})
-	run := commands.DirectoryCheck{
+	run := volumeops.DirectoryCheck{
 		CheckRequest: what, RunDir: p.runDir,
 		Settings: func() (*config.Config, error) {
 			return flags.load(p, config.Setting{Path: "mount.source", Value: dir, Where: "DIR"})

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
@@ -36,7 +36,7 @@ const offsetsExample = `  # The last saved offsets of all groups
 
 // offsetsRequest holds the arguments of `tierfs offsets`.
 type offsetsRequest struct {
-	inventory.OffsetQuery
+	topicreport.OffsetQuery
 	at        string
 	csv, json bool
 }
@@ -84,7 +84,7 @@ func (r *offsetsRequest) parse(f *pflag.FlagSet) (err error) {
 }
 
 func (p *program) listOffsets(ctx context.Context, in catalog.Options, location string, r offsetsRequest) error {
-	saved, err := inventory.SavedOffsets(ctx, in, r.OffsetQuery)
+	saved, err := topicreport.SavedOffsets(ctx, in, r.OffsetQuery)
 	if errors.Is(err, catalog.ErrNoVolumes) {
 		return catalog.NoVolumesError(location, in.Prefix)
 	} else if err != nil {
@@ -112,7 +112,7 @@ func (p *program) listOffsets(ctx context.Context, in catalog.Options, location 
 }
 
 // printReset prints the CSV, and how it differs from the saved offsets.
-func (p *program) printReset(saved *inventory.Offsets) error {
+func (p *program) printReset(saved *topicreport.Offsets) error {
 	report.ResetChanges(p.stderr, saved)
 	offsets := saved.Reset()
 	if len(offsets) == 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
@@ -29,7 +29,7 @@ type topicsRequest struct {
 	history bool
 	json    bool
 
-	price      inventory.Price
+	price      topicreport.Price
 	keeping    []objstore.KeepingSetting // the bucket's settings that keep deleted objects
 	notChecked error                     // why there may be more of them
 }
@@ -81,7 +81,7 @@ docs/backup.md.`,
 		if err != nil {
 			return err
 		}
-		what.price = inventory.Price{GiBMonth: float64(c.Prices.StorageGiBMonth), Currency: c.Prices.Currency}
+		what.price = topicreport.Price{GiBMonth: float64(c.Prices.StorageGiBMonth), Currency: c.Prices.Currency}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
 				if what.history {
@@ -97,14 +97,14 @@ docs/backup.md.`,
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
 	bar := report.NewBar(p.stderr, "reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	progress := func(done, total int64) { report.ShowProgress(bar, done, total) }
-	o := inventory.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
+	o := topicreport.Options{Options: in, Cluster: what.cluster, Topics: what.topics, Progress: progress}
 	o.History = what.history
 	o.Advice = p.advice
 	o.Price = what.price
 	for _, s := range what.keeping {
-		o.BucketBlockers = append(o.BucketBlockers, inventory.Blocker{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
+		o.BucketBlockers = append(o.BucketBlockers, topicreport.Blocker{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
 	}
-	result, err := inventory.List(ctx, o)
+	result, err := topicreport.List(ctx, o)
 	if err == nil && what.notChecked != nil {
 		result.NotChecked = human.OneLine(what.notChecked)
 	}
@@ -112,7 +112,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	switch {
 	case errors.Is(err, catalog.ErrNoVolumes):
 		return catalog.NoVolumesError(location, in.Prefix)
-	case errors.Is(err, inventory.ErrGeneric):
+	case errors.Is(err, topicreport.ErrGeneric):
 		return fmt.Errorf("%s: %w; `tierfs restore --from STORE` lists the volumes", location, err)
 	case err != nil:
 		return fmt.Errorf("%s: %w", location, err)
@@ -132,7 +132,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	return nil
 }
 
-func (what topicsRequest) whyNoTopics(r *inventory.Report) string {
+func (what topicsRequest) whyNoTopics(r *topicreport.Report) string {
 	switch unmatched := what.topics.Unmatched(r.Names); {
 	case what.cluster != "" && !slices.Contains(r.Clusters, what.cluster):
 		return fmt.Sprintf("no cluster has the id %q; the store has %s", what.cluster, cmp.Or(strings.Join(r.Clusters, ", "), "no cluster id"))

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -53,7 +53,7 @@ func TestTopicsAddUpToTheStatus(t *testing.T) {
 			return !slices.ContainsFunc(c.Volumes, func(v overview.Volume) bool { return !slices.Contains(v.Problems, "paused") })
 		})
 
-		report, _ := decoded[inventory.Report](first, 0, "topics", "--from", from)
+		report, _ := decoded[topicreport.Report](first, 0, "topics", "--from", from)
 		clicks, orders := report.Topics[0], report.Topics[1]
 		total := c.Totals.Stored + c.Totals.Tails + c.Totals.Removed
 		t.Logf("clicks has %d bytes, and orders %d; the status has %+v", clicks.StoredBytes, orders.StoredBytes, c.Totals.Sizes)

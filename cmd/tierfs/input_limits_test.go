@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -53,7 +53,7 @@ func TestControlCharactersInCSV(t *testing.T) {
 		t.Errorf("the file has %q, with the warnings %q and %v", &file, &stderr, err)
 	}
 
-	rows, problems := report.CSVRows([]inventory.GroupOffset{{Group: escape}, {Group: escape, Partition: 1}, {Group: "d"}}, true)
+	rows, problems := report.CSVRows([]topicreport.GroupOffset{{Group: escape}, {Group: escape, Partition: 1}, {Group: "d"}}, true)
 	if len(rows) != 3 || rows[0].Group != `"a\x1b[2J"` || rows[2].Group != "d" || len(problems) != 1 {
 		t.Errorf("a terminal gets %+v, with the warnings %q", rows, problems)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/estimate"
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
@@ -31,9 +31,9 @@ func TestJSONReports(t *testing.T) {
 	var lines []string
 	for name, value := range map[string]any{
 		"attach": attach.Report{}, "attach-generate": attach.Proposal{}, "bench": bench.Report{}, "drill": drill.Report{},
-		"estimate": estimate.Result{}, "evict": report.Eviction{}, "ls": []admin.Segment{}, "offsets": inventory.Offsets{},
+		"estimate": estimate.Result{}, "evict": report.Eviction{}, "ls": []admin.Segment{}, "offsets": topicreport.Offsets{},
 		"realign": realign.Report{}, "restore": restoreReport{}, "status": status.Status{}, "status-cluster": overview.Report{},
-		"stream": admin.Line{}, "topics": inventory.Report{},
+		"stream": admin.Line{}, "topics": topicreport.Report{},
 	} {
 		lines = append(lines, jsonFields(name, reflect.TypeOf(value), false)...)
 	}

@@ -10,11 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/objstore/dirstore"
-
-	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

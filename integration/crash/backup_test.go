@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 )
 
 // setBackup replaces the table [backup] of the settings.
@@ -100,7 +100,7 @@ func (v *volume) keepDeleted(at point) *partition {
 			return false, err
 		}
 		r, err := v.daemon.Run(v.ctx, "topics", "--config", v.daemon.Config(), "--topic", p.topic, "--json")
-		var report inventory.Report
+		var report topicreport.Report
 		if err != nil || r.Code != 0 || json.NewDecoder(strings.NewReader(r.Stdout)).Decode(&report) != nil {
 			return false, err
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 )
 
 const readBucketSettings = `
@@ -215,7 +215,7 @@ func (b *readBucket) awaitStored() {
 		}
 	}()
 	b.Eventually("the bucket has all topics", func() (bool, error) {
-		var report inventory.Report
+		var report topicreport.Report
 		out, err := b.command(b.Ctx, "topics", "--json").Output()
 		differs = fmt.Sprint(err, string(out))
 		if err != nil || json.Unmarshal(out, &report) != nil || len(report.Topics) != len(b.topics) {

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 )
 
 // erasure is a cluster whose topics each have a customer's marked value. Only the topic "bystander" keeps it.
@@ -156,8 +156,8 @@ func (e erasure) produceMarked(topics []string) {
 }
 
 // reportOf returns what the command says about the erasure of a topic, or nil if no topic matches.
-func (e erasure) reportOf(topic string) *inventory.Erasure {
-	var report inventory.Report
+func (e erasure) reportOf(topic string) *topicreport.Erasure {
+	var report topicreport.Report
 	r, err := e.Daemon.Run(e.Ctx, "topics", "--config", e.Daemon.Config(), "--history", "--topic", topic, "--json")
 	e.Must(err)
 	if strings.Contains(r.Stderr, "no topic matches") {

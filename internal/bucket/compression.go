@@ -15,7 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
@@ -125,7 +125,7 @@ func (c *Compression) Compress(ctx context.Context, sums *codec.Checksums, dir i
 		return objstore.Body{}, nil, spoolError{fmt.Errorf("create a spool file: %w", err)}
 	}
 	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), ctx: ctx, of: c}
-	spool.reader = diskpace.NewReader(context.WithoutCancel(ctx), fd)
+	spool.reader = diskpacer.NewReader(context.WithoutCancel(ctx), fd)
 	body, err := c.compressor.Compress(ctx, sums, spool, content, label)
 	if err != nil {
 		spool.free()
@@ -163,8 +163,8 @@ func (s *fileSpool) Write(p []byte) (int, error) {
 		return 0, spoolError{ErrPressure}
 	}
 	n, err := s.File.Write(p)
-	if end := s.size - s.size%diskpace.MaxRequest; err == nil && end > s.flushed && diskpace.Saturated(s.ctx) {
-		err = diskpace.WriteBack(s.ctx, int(s.Fd()), s.flushed, end-s.flushed)
+	if end := s.size - s.size%diskpacer.MaxRequest; err == nil && end > s.flushed && diskpacer.Saturated(s.ctx) {
+		err = diskpacer.WriteBack(s.ctx, int(s.Fd()), s.flushed, end-s.flushed)
 		s.flushed = end
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/tierfs/tierfs/internal/bucket"
-
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 )
 

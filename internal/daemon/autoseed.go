@@ -7,7 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 )
 
 // watchNewReplicas creates the automatic seeder, or a follower if seeding is off. Both
@@ -17,17 +17,17 @@ func (d *daemon) watchNewReplicas() {
 	if c.Kafka.BootstrapServers == "" {
 		return
 	}
-	o := seeder.Options{
-		FindOptions: seeder.FindOptions{Volume: d.volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
+	o := replicaseed.Options{
+		FindOptions: replicaseed.FindOptions{Volume: d.volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
 		Bootstrap:   c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Timeout: c.Kafka.AutoSeedTimeout.Std(),
 		KeepsLocal: d.keepsLocal, Log: d.log, Metrics: d.metrics.Seeding,
 	}
 	if c.Kafka.AutoSeed {
-		d.autoSeeder = seeder.New(o)
+		d.autoSeeder = replicaseed.New(o)
 		d.seeder = d.autoSeeder
 		d.kafka.Subscribe(func(*clusterstate.State) { d.checkBootstrap() })
 	} else {
-		d.follower = seeder.NewFollower(o)
+		d.follower = replicaseed.NewFollower(o)
 		d.seeder = d.follower
 	}
 }
@@ -41,7 +41,7 @@ func (d *daemon) checkBootstrap() {
 	d.autoSeeder.CheckBootstrap(context.Background(), d.volume.Identity().Node, brokers)
 }
 
-// keepsLocal implements [seeder.Options.KeepsLocal].
+// keepsLocal implements [replicaseed.Options.KeepsLocal].
 func (d *daemon) keepsLocal(topic string, compacted bool) string {
 	switch rule := d.settings.current().Retention.For(topic); {
 	case !rule.TieredStorage:

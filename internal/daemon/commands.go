@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/commands"
 	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -181,17 +181,17 @@ func evictResult(r evict.Result) admin.EvictResult {
 
 // DropCache serves `tierfs cache drop`.
 func (c *volumeCommands) DropCache(ctx context.Context, what admin.CacheRequest) (admin.DropResult, error) {
-	return commands.DropChunks(ctx, c.volume, c.cache, what)
+	return volumeops.DropChunks(ctx, c.volume, c.cache, what)
 }
 
 // WarmCache serves `tierfs cache warm`.
 func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest, progress func(admin.Progress)) (admin.WarmResult, error) {
-	return commands.WarmCache(ctx, c.volume, c.cache, c.settings.current().Cache, what, progress)
+	return volumeops.WarmCache(ctx, c.volume, c.cache, c.settings.current().Cache, what, progress)
 }
 
 // Check implements admin.Daemon.
 func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
-	return commands.Check(c.volume.Pacer.For(ctx, diskpace.Check), check.Options{
+	return volumeops.Check(c.volume.Pacer.For(ctx, diskpacer.Check), check.Options{
 		Root: c.root, Store: c.store, Rules: c.volume.Table.Broker(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Disk.WithoutSwapsAt,
 		MissingKey: c.keys.missingKey(ctx), Suspect: c.volume.Damage.SuspectFile,
 	}, report, progress)

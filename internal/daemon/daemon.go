@@ -22,13 +22,13 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/daemon/process"
-	"github.com/tierfs/tierfs/internal/daemon/replication"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/daemon/writebackguard"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/diskwatch"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/metrics"
@@ -62,18 +62,18 @@ type daemon struct {
 	dir            *backingDir
 	table          *session.Table
 	conn           *storeconn.Conn
-	kafka          *clusterwatch.Watcher // nil without kafka.bootstrap_servers
-	cluster        *replication.Cluster  // nil unless Kafka decides the write mode
-	replicas       *replication.Monitor  // nil if cluster is
-	guard          *replication.Guard    // nil if cluster is, or without the write-back cache
+	kafka          *clusterwatch.Watcher   // nil without kafka.bootstrap_servers
+	cluster        *writebackguard.Cluster // nil unless Kafka decides the write mode
+	replicas       *writebackguard.Monitor // nil if cluster is
+	guard          *writebackguard.Guard   // nil if cluster is, or without the write-back cache
 	rules          *settings.Rules
 	setAside       func() []string // lists the directories of repaired offset gaps
 	cache          *chunkcache.Cache
 	compressor     *compressor
 	volume         *volume.Volume
-	autoSeeder     *seeder.Seeder   // may be nil
-	follower       *seeder.Follower // may be nil
-	seeder         seed.Automatic   // the one of these two that is set, or nil
+	autoSeeder     *replicaseed.Seeder   // may be nil
+	follower       *replicaseed.Follower // may be nil
+	seeder         seed.Automatic        // the one of these two that is set, or nil
 	admin          *admin.Server
 	server         *fs.Server
 	writes         writeMode
@@ -126,7 +126,7 @@ func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, er
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
-	d.pacers.backing = diskpace.New(d.metrics.BackgroundDisk)
+	d.pacers.backing = diskpacer.New(d.metrics.BackgroundDisk)
 	d.pacers.apply(d.cfg)
 	defer func() {
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // checkpointDelay covers the time until Kafka's checkpoint shows a record as committed, and a round
@@ -27,8 +27,8 @@ func (d *daemon) pageCache() int64 { return settings.PageCacheMemory(d.memory.wa
 
 // pacers has one pacer for each disk of a mount.
 type pacers struct {
-	backing *diskpace.Pacer
-	cache   *diskpace.Pacer // nil unless the chunk cache has a disk of its own
+	backing *diskpacer.Pacer
+	cache   *diskpacer.Pacer // nil unless the chunk cache has a disk of its own
 }
 
 // apply turns the pacing on or off.
@@ -41,14 +41,14 @@ func (p *pacers) apply(c *config.Config) {
 }
 
 // cachePacer returns the pacer for the disk of the chunk cache's directory.
-func (d *daemon) cachePacer(dir int) *diskpace.Pacer {
+func (d *daemon) cachePacer(dir int) *diskpacer.Pacer {
 	var own, other unix.Stat_t
 	known := unix.Fstat(d.dir.FD, &own) == nil && unix.Fstat(dir, &other) == nil
 	if !known || own.Dev == other.Dev {
 		return d.pacers.backing
 	}
 
-	d.pacers.cache = diskpace.New(d.metrics.BackgroundDisk)
+	d.pacers.cache = diskpacer.New(d.metrics.BackgroundDisk)
 	d.pacers.apply(d.settings.current())
 	return d.pacers.cache
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/keystore"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/diskwatch"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
@@ -64,7 +64,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.manifests.Run(ctx) })
 	running.Go(func() { d.volume.Collector.Measure(ctx) })
 	if d.backup != nil {
-		running.Go(func() { d.backup.Run(d.pacers.backing.For(ctx, diskpace.Backup)) })
+		running.Go(func() { d.backup.Run(d.pacers.backing.For(ctx, diskpacer.Backup)) })
 	}
 	if d.autoSeeder != nil {
 		running.Go(func() { d.autoSeeder.Run(ctx) })

@@ -40,7 +40,7 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
 			c.settings.initial.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"),
-			human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
+			human.Size(noSpace.Need), human.Size(noSpace.Free), noSpace.Percent)
 	case err != nil:
 		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, human.Segments(r.Back.Segments, r.Back.Bytes))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
@@ -61,14 +61,14 @@ func (c *volumeCommands) Seed(ctx context.Context, what admin.SeedRequest, progr
 
 // findReplicas searches the store for the partitions of a request. present lists the partitions
 // that match the request's pattern but already exist on the broker.
-func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedRequest) (found []seeder.Found, present []string, err error) {
-	o := seeder.FindOptions{Volume: c.volume, Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
+func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedRequest) (found []replicaseed.Found, present []string, err error) {
+	o := replicaseed.FindOptions{Volume: c.volume, Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
-		found, err = seeder.Find(ctx, o, what.Partitions)
+		found, err = replicaseed.Find(ctx, o, what.Partitions)
 		return found, nil, err
 	}
 	filter := config.DecodeTopicFilter(what.Topic)
-	found, present, err = seeder.FindMatching(ctx, o, filter, func(p layout.Partition) bool {
+	found, present, err = replicaseed.FindMatching(ctx, o, filter, func(p layout.Partition) bool {
 		return settings.PartitionMatches(p, filter, what.Number)
 	})
 	if limit := int(cmp.Or(what.Limit, MaxSeeded)); err == nil && len(found) > limit {

@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/daemon/process"
-	"github.com/tierfs/tierfs/internal/daemon/replication"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
+	"github.com/tierfs/tierfs/internal/daemon/writebackguard"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -27,7 +27,7 @@ type writeMode struct {
 	mode string // through or writeback
 	why  string // empty if the mode was configured, or is writeback for replicated data
 	// guarded is set in a writeback mount that flushes its unreplicated partitions.
-	guarded *replication.Monitor
+	guarded *writebackguard.Monitor
 }
 
 // reason returns the explanation of the mode for the status, or "".
@@ -43,12 +43,12 @@ func (m writeMode) reason() string {
 
 // newCluster returns the cluster whose replication decides the write mode, or nil if the settings
 // name a mode or no broker.
-func (d *daemon) newCluster() *replication.Cluster {
+func (d *daemon) newCluster() *writebackguard.Cluster {
 	c := d.cfg
 	if c.Mount.Writes != automatic || c.Kafka.BootstrapServers == "" {
 		return nil
 	}
-	return &replication.Cluster{Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Root: d.dir.FD}
+	return &writebackguard.Cluster{Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Root: d.dir.FD}
 }
 
 // replicationObjection returns why the write-back cache could lose acknowledged records, or "" if
@@ -75,9 +75,9 @@ func (d *daemon) watchReplication(o *fs.Options) {
 		return
 	}
 
-	d.replicas = replication.NewMonitor(d.cluster, d.volume, d.log)
+	d.replicas = writebackguard.NewMonitor(d.cluster, d.volume, d.log)
 	if o.Writeback {
-		d.guard = replication.NewGuard(d.replicas, d.guardFlusher.WriteBack)
+		d.guard = writebackguard.NewGuard(d.replicas, d.guardFlusher.WriteBack)
 		o.Guard = d.guard
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/history"
@@ -27,7 +27,7 @@ import (
 func newVolume(opt Options) *Volume {
 	v := &Volume{
 		Table: new(Table), Namespace: new(Namespace), Scanner: new(Scanner), Transfers: new(Transfers), Damage: new(Damage),
-		owned: new(ownedVolume), Pacer: cmp.Or(opt.Pacer, diskpace.New(nil)), opt: opt, log: opt.Log,
+		owned: new(ownedVolume), Pacer: cmp.Or(opt.Pacer, diskpacer.New(nil)), opt: opt, log: opt.Log,
 	}
 	v.seeded = &seededVolume{table: v.Table, namespace: v.Namespace, scanner: v.Scanner}
 

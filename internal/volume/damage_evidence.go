@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -67,7 +67,7 @@ func (d *Damage) collectContent(ctx context.Context, fd int, e *evidence) error 
 	}
 
 	defer linux.FindCold(fd, st.Size).Drop()
-	summary, err := segment.Walk(diskpace.Scan(ctx, fd, st.Size), st.Size, e.rec.Start, d.table.Broker().Format(), nil)
+	summary, err := segment.Walk(diskpacer.Scan(ctx, fd, st.Size), st.Size, e.rec.Start, d.table.Broker().Format(), nil)
 	if errno := unix.EIO; errors.As(err, &errno) && errno != unix.EIO {
 		return err
 	}

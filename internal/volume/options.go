@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/clock"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -26,7 +26,7 @@ type Options struct {
 	// Mountpoint is where the volume is mounted; see [ownership.Options].
 	Mountpoint string
 	// Pacer makes background work yield to the broker on the volume's disk. If it is nil, the volume has its own.
-	Pacer *diskpace.Pacer
+	Pacer *diskpacer.Pacer
 	// Layout is a fixed layout. If it is empty, the layout is detected when the broker's files
 	// appear.
 	Layout layout.Kind

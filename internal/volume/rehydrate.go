@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/reserve"
@@ -66,12 +66,12 @@ var errSuperseded = errors.New("the rehydration is no longer needed")
 // Write appends p to the data that the rehydration has written into the inode.
 func (w *rehydration) Write(p []byte) (int, error) {
 	if w.pacing.Err() == nil {
-		diskpace.ShareCPU(w.pacing, w.off, len(p))
+		diskpacer.ShareCPU(w.pacing, w.off, len(p))
 	}
 
 	n, err := w.write(p)
 	if err == nil {
-		err = w.flushUpTo(w.off - w.off%diskpace.MaxRequest)
+		err = w.flushUpTo(w.off - w.off%diskpacer.MaxRequest)
 	}
 	return n, err
 }
@@ -188,7 +188,7 @@ func (tr *Transfers) beginRehydration(ctx context.Context, f *File, fd int, canc
 func (tr *Transfers) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
 		// A write of the broker may come to wait for this comparison.
-		if whole, err := tr.reader.IsLocalCopy(diskpace.Unpaced(ctx), w.fd, w.rec); err == nil && whole {
+		if whole, err := tr.reader.IsLocalCopy(diskpacer.Unpaced(ctx), w.fd, w.rec); err == nil && whole {
 			return w.trimAndRestoreTimes()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -47,7 +47,7 @@ func (w *rehydration) flushUpTo(end int64) error {
 	if end <= w.flushed || w.pacing.Err() != nil {
 		return nil
 	}
-	err := diskpace.WriteBack(w.pacing, w.fd, w.flushed, end-w.flushed)
+	err := diskpacer.WriteBack(w.pacing, w.fd, w.flushed, end-w.flushed)
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}

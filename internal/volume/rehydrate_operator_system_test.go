@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // A broker that needs a segment does not wait behind the paced writes of an operator's rehydration.
@@ -18,12 +18,12 @@ func testBrokerEndsThePacing(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
 	f := w.segment("t-0", 0).File
-	paced := w.v.Pacer.For(t.Context(), diskpace.Rehydrate)
+	paced := w.v.Pacer.For(t.Context(), diskpacer.Rehydrate)
 
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() {
-		_ = diskpace.Write(paced, 0, 1<<18, func(int64, int64) error { // occupies the disk
+		_ = diskpacer.Write(paced, 0, 1<<18, func(int64, int64) error { // occupies the disk
 			time.Sleep(time.Minute)
 			return nil
 		})

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // A large rehydration must not fill the memory that the write-back cache needs for the broker's
@@ -34,7 +34,7 @@ func TestFlushBehind(t *testing.T) {
 		}
 		most = max(most, (st.Dirty+st.Writeback)*uint64(os.Getpagesize()))
 	}
-	if most > 2*diskpace.MaxRequest {
+	if most > 2*diskpacer.MaxRequest {
 		t.Errorf("%d bytes waited for the disk", most)
 	}
 }

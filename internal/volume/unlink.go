@@ -6,16 +6,15 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/volume/history"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/marker"
+
+	"golang.org/x/sys/unix"
 )
 
 // A lockedName is a resolved name together with its file, whose lock is held exclusively.

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -37,7 +37,7 @@ type Volume struct {
 
 	// These parts are in packages of their own.
 	Clock     *clock.Clock // may be nil
-	Pacer     *diskpace.Pacer
+	Pacer     *diskpacer.Pacer
 	Disk      *disk.Disk
 	Owner     *ownership.Manager
 	Member    *membership.Member

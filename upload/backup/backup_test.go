@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/upload/backup"
 )
 
@@ -84,12 +84,12 @@ func TestRoundEndsOnASaturatedDisk(t *testing.T) {
 		for range 3 {
 			w.commit(10)
 		}
-		pacer := diskpace.New(nil)
+		pacer := diskpacer.New(nil)
 		p.Active().OnOpen = func() {
 			time.Sleep(time.Hour)
 			pacer.WroteBack(time.Second)
 		}
-		if err := w.nodes[0].Round(pacer.For(t.Context(), diskpace.Backup)); err != nil {
+		if err := w.nodes[0].Round(pacer.For(t.Context(), diskpacer.Backup)); err != nil {
 			t.Fatal(err)
 		}
 		w.wantStored(0, 1)

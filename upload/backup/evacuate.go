@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 const (
@@ -37,7 +37,7 @@ type evacuee struct {
 // evacuate moves all pieces out of the packs whose residue has outlasted its history, so that those packs become
 // unused. Unlike a merge, it does not wait for the end of a backlog.
 func (r *round) evacuate(ctx context.Context) error {
-	ctx = diskpace.As(ctx, diskpace.Merge)
+	ctx = diskpacer.As(ctx, diskpacer.Merge)
 	stop := time.Now().Add(max(time.Until(r.due), r.opt.Interval/4) / 2) // leaves time for the PUTs
 	var failed error
 	for rest := r.evacuees(); len(rest) > 0 && time.Now().Before(stop) && ctx.Err() == nil; {

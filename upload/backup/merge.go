@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket/tail"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // A partition keeps up to maxPieces small pieces. When it has more, the newest pieces of the lowest
@@ -42,7 +42,7 @@ func (r *round) mergePieces(ctx context.Context) error {
 	if !r.merge || r.backlog {
 		return nil
 	}
-	ctx = diskpace.As(ctx, diskpace.Merge)
+	ctx = diskpacer.As(ctx, diskpacer.Merge)
 	limited := ctx
 	if !r.due.IsZero() {
 		var cancel context.CancelFunc

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 )
 
 // packer builds packs from local segments, and sends each when it is full. It keeps the segments
@@ -253,7 +253,7 @@ func (r *segmentReader) write(ctx context.Context, b batch) {
 	r.piece.MaxTimestamp = max(r.piece.MaxTimestamp, b.MaxTimestamp/1000*1000)
 	r.end = pieceEnd{cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()}
 
-	if time.Now().After(r.packer.due) && diskpace.Saturated(ctx) {
+	if time.Now().After(r.packer.due) && diskpacer.Saturated(ctx) {
 		r.packer.limit = 0
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -96,10 +96,10 @@ func (f *tieredFile) load(off, n int64) {
 	// A backlog needs large requests on a distant disk, but a merge may want only a small piece. The
 	// read-ahead therefore grows with what has been loaded.
 	f.mu.Lock()
-	readAhead := min(max(f.end-f.from, diskpace.MinRequest), diskpace.MaxRequest)
+	readAhead := min(max(f.end-f.from, diskpacer.MinRequest), diskpacer.MaxRequest)
 	f.mu.Unlock()
 
-	end, _ := diskpace.Load(f.ctx, f.fd, off, n, readAhead) // the callers check the context themselves
+	end, _ := diskpacer.Load(f.ctx, f.fd, off, n, readAhead) // the callers check the context themselves
 	if end == 0 {
 		return
 	}
@@ -114,7 +114,7 @@ func (f *tieredFile) load(off, n int64) {
 
 // queued implements [Segment.Queued].
 func (t *Tiered) queued(s volume.Segment) bool {
-	if s.Active || s.File.State() != volume.Local || !t.Volume.Pacer.Limits(diskpace.Upload, diskpace.Evict) {
+	if s.Active || s.File.State() != volume.Local || !t.Volume.Pacer.Limits(diskpacer.Upload, diskpacer.Evict) {
 		return false
 	}
 	use, err := s.File.Usage()

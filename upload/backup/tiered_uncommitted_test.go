@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
@@ -35,8 +35,8 @@ func TestUncommittedSegmentIsNotQueued(t *testing.T) {
 		w.must(f.Sync())
 		w.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 
-		otherUpload := v.Pacer.For(t.Context(), diskpace.Upload)
-		w.must(diskpace.Write(otherUpload, 0, 1, func(_, _ int64) error { return nil }))
+		otherUpload := v.Pacer.For(t.Context(), diskpacer.Upload)
+		w.must(diskpacer.Write(otherUpload, 0, 1, func(_, _ int64) error { return nil }))
 		v.Pacer.WroteBack(time.Second)
 
 		tiered := &backup.Tiered{Volume: v.Volume, Root: v.Root, Prefix: replicatest.Prefix}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
@@ -85,7 +85,7 @@ type suspectVisit struct {
 // WatchDamage examines the segments that may differ from their objects, and repairs the corrupt ones.
 // An examination runs even while the mount is paused or the store is unreachable.
 func (e *Evictor) WatchDamage(ctx context.Context) {
-	ctx = diskpace.As(ctx, diskpace.Compare)
+	ctx = diskpacer.As(ctx, diskpacer.Compare)
 	var visits map[*volume.File]suspectVisit
 	for {
 		previous := visits

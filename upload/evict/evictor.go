@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/clock"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/alert"
 	"github.com/tierfs/tierfs/metrics/status"
@@ -101,7 +101,7 @@ func (e *Evictor) Tune(diskHigh, diskLow int) {
 
 // Run evicts the segments that are due, one at a time, until ctx ends.
 func (e *Evictor) Run(ctx context.Context) {
-	ctx = diskpace.As(ctx, diskpace.Compare)
+	ctx = diskpacer.As(ctx, diskpacer.Compare)
 	watch := e.Volume.Table.Watch()
 	defer watch.Close()
 	pace := loop.Pacer{Every: evictMinInterval}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
@@ -51,13 +51,13 @@ type RehydrateResult struct {
 
 // NoSpaceError reports that the disk has too little free space for a rehydration.
 type NoSpaceError struct {
-	Segments, Need, Room int64 // Need and Room (the free space) are in bytes
+	Segments, Need, Free int64 // Need and Free are in bytes
 	Percent              int   // maximum disk usage
 }
 
 func (e *NoSpaceError) Error() string {
 	return fmt.Sprintf("rehydrating %s needs %d bytes, but only %d are available before the disk is %d %% full",
-		english.Plural(int(e.Segments), "segment", ""), e.Need, e.Room, e.Percent)
+		english.Plural(int(e.Segments), "segment", ""), e.Need, e.Free, e.Percent)
 }
 
 const (
@@ -78,7 +78,7 @@ const (
 // If Rehydrate fails or ctx ends, the rehydrated segments stay local, and another call continues
 // with the rest.
 func (e *Evictor) Rehydrate(ctx context.Context, o RehydrateOptions) (RehydrateResult, error) {
-	ctx = e.Volume.Pacer.For(ctx, diskpace.Rehydrate)
+	ctx = e.Volume.Pacer.For(ctx, diskpacer.Rehydrate)
 	r := &rehydration{e: e, o: o, limiter: flow.NewLimiter(cmp.Or(max(o.Bandwidth, 0), flow.Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
 	if err := e.awaitScan(ctx); err != nil {
@@ -164,7 +164,7 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 	})
 	defer r.watchdog.Stop()
 	g, each := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Housekeeping))
-	slots := r.e.Volume.Pacer.NewSlots(diskpace.Rehydrate, RehydrateConcurrency)
+	slots := r.e.Volume.Pacer.NewSlots(diskpacer.Rehydrate, RehydrateConcurrency)
 	for _, s := range segs {
 		if each.Err() != nil {
 			break

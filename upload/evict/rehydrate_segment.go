@@ -44,14 +44,14 @@ func (r *rehydration) checkSpace(segs []storedSegment) error {
 	if err != nil {
 		return err
 	}
-	e := &NoSpaceError{Room: max(-disk.over(percent), 0), Percent: percent}
+	e := &NoSpaceError{Free: max(-disk.over(percent), 0), Percent: percent}
 	for _, s := range segs {
 		if s.remote() {
 			e.Segments++
 			e.Need += s.Record.Size
 		}
 	}
-	if e.Need <= e.Room {
+	if e.Need <= e.Free {
 		return nil
 	}
 	return e

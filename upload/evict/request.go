@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/loop"
@@ -75,7 +75,7 @@ const (
 // owner, or with the error of ctx. The Result then describes the work done so far. If a partition
 // makes no progress (see StallTimeout), EvictNow finishes the other partitions and then fails.
 func (e *Evictor) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
-	ctx = e.Volume.Pacer.For(ctx, diskpace.Evict)
+	ctx = e.Volume.Pacer.For(ctx, diskpacer.Evict)
 	r, err := e.newRequest(ctx)
 	if err != nil {
 		return r.result, err

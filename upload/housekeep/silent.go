@@ -8,10 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/objstore"
-
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

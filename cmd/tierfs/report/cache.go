@@ -8,13 +8,13 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/daemon/commands"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
 // Dropped prints what `tierfs cache drop` has dropped. If the drop is complete, it also prints where
 // the next reads go.
-func Dropped(w io.Writer, d commands.Dropped, complete bool) {
+func Dropped(w io.Writer, d volumeops.Dropped, complete bool) {
 	fmt.Fprintf(w, "dropped %s from the chunk cache and %s from the page cache\n", human.Size(d.ChunkCacheBytes), human.Size(d.PageCacheBytes))
 	if !complete {
 		return

@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
@@ -33,7 +33,7 @@ func (t statusTable) history(s *status.Status) {
 }
 
 // printTopicHistory prints the table and the changes of `tierfs topics --history`.
-func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
+func printTopicHistory(w io.Writer, topics []topicreport.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tERASED BEFORE\tSTATE")
 	var points, placeholder bool
@@ -82,14 +82,14 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	if placeholder {
 		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, because neither the store nor kafka.bootstrap_servers names one.")
 	}
-	if !points && slices.ContainsFunc(topics, func(t inventory.Topic) bool { return !t.Gone }) {
+	if !points && slices.ContainsFunc(topics, func(t topicreport.Topic) bool { return !t.Gone }) {
 		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+
 			"Kafka's mounts write them with backup.enabled and kafka.bootstrap_servers.")
 	}
 	return nil
 }
 
-func erasedBefore(e *inventory.Erasure) string {
+func erasedBefore(e *topicreport.Erasure) string {
 	switch {
 	case e == nil:
 		return "-"
@@ -100,11 +100,11 @@ func erasedBefore(e *inventory.Erasure) string {
 }
 
 // printBlockers prints what holds ERASED BEFORE back, with the topics that it concerns.
-func printBlockers(w io.Writer, topics []inventory.Topic) {
+func printBlockers(w io.Writer, topics []topicreport.Topic) {
 	const maxNames = 3
 	names := map[string][]string{} // by the text of a hold
 	for _, t := range topics {
-		for _, h := range cmp.Or(t.History.Erasure, &inventory.Erasure{}).Blockers {
+		for _, h := range cmp.Or(t.History.Erasure, &topicreport.Erasure{}).Blockers {
 			text := Printable(h.Reason) + ".\n  " + Printable(cmp.Or(h.Fix, "this ends by itself"))
 			names[text] = append(names[text], Printable(t.Name))
 		}

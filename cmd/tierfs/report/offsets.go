@@ -8,13 +8,13 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 )
 
 // CSVRows handles the control characters in names. Kafka's tool needs the exact name, so they are
 // escaped only for a terminal. The tool splits the file into lines first, and would refuse all of it for
 // a name with a line break.
-func CSVRows(offsets []inventory.GroupOffset, terminal bool) (rows []inventory.GroupOffset, problems []string) {
+func CSVRows(offsets []topicreport.GroupOffset, terminal bool) (rows []topicreport.GroupOffset, problems []string) {
 	for _, o := range offsets {
 		name := o.Group + o.Topic
 		if strings.Contains(name, "\n") {
@@ -31,14 +31,14 @@ func CSVRows(offsets []inventory.GroupOffset, terminal bool) (rows []inventory.G
 }
 
 // ResetChanges prints how the offsets of a reset differ from the saved ones.
-func ResetChanges(w io.Writer, saved *inventory.Offsets) {
+func ResetChanges(w io.Writer, saved *topicreport.Offsets) {
 	printByGroup(w, "left out: group %q in %s, which Kafka no longer has\n", saved.LeftOut)
 	printByGroup(w, "filled in: group %q had no offset in %s, and gets the log start\n", saved.FilledIn)
 
 }
 
 // printByGroup prints a line with the name and the partitions of each group of the sorted offsets.
-func printByGroup(w io.Writer, format string, offsets []inventory.GroupOffset) {
+func printByGroup(w io.Writer, format string, offsets []topicreport.GroupOffset) {
 	var partitions []string
 	for i, o := range offsets {
 		partitions = append(partitions, fmt.Sprint(Printable(o.Topic), "-", o.Partition))
@@ -50,7 +50,7 @@ func printByGroup(w io.Writer, format string, offsets []inventory.GroupOffset) {
 }
 
 // OffsetsCSV prints the form with the group's name, which Kafka's tool reads for any number of groups.
-func OffsetsCSV(w io.Writer, offsets []inventory.GroupOffset) error {
+func OffsetsCSV(w io.Writer, offsets []topicreport.GroupOffset) error {
 	var rows [][]string
 	for _, o := range offsets {
 		rows = append(rows, []string{o.Group, o.Topic, fmt.Sprint(o.Partition), fmt.Sprint(o.Offset)})
@@ -59,7 +59,7 @@ func OffsetsCSV(w io.Writer, offsets []inventory.GroupOffset) error {
 }
 
 // OffsetsTable prints the offsets of consumer groups with their lag.
-func OffsetsTable(w io.Writer, offsets []inventory.GroupOffset) error {
+func OffsetsTable(w io.Writer, offsets []topicreport.GroupOffset) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "GROUP\tTOPIC\tPARTITION\tOFFSET\tLAG")
 	for _, o := range offsets {

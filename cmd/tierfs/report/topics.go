@@ -13,14 +13,14 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
 // maxTopicFindings is how many findings of one topic the table's footer shows.
 const maxTopicFindings = 5
 
-func printTopicTable(w io.Writer, topics []inventory.Topic) error {
+func printTopicTable(w io.Writer, topics []topicreport.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tSTORED\tCOST\tOLDEST\tNEWEST\tAGE\tSTATE")
 	for _, t := range topics {
@@ -31,7 +31,7 @@ func printTopicTable(w io.Writer, topics []inventory.Topic) error {
 }
 
 // Topics prints the table of `tierfs topics`, and then the findings.
-func Topics(w io.Writer, location string, r *inventory.Report) error {
+func Topics(w io.Writer, location string, r *topicreport.Report) error {
 	if len(r.Topics) > 0 {
 		fmt.Fprintf(w, "store: %s\n", location)
 		printTable := printTopicTable
@@ -67,21 +67,21 @@ func Topics(w io.Writer, location string, r *inventory.Report) error {
 	return nil
 }
 
-func storedPartitions(t inventory.Topic) string {
+func storedPartitions(t topicreport.Topic) string {
 	if len(t.Missing) > 0 {
 		return fmt.Sprintf("%d of %d", len(t.Partitions), t.PartitionCount)
 	}
 	return strconv.Itoa(len(t.Partitions))
 }
 
-func monthlyCost(t inventory.Topic) string {
+func monthlyCost(t topicreport.Topic) string {
 	if t.MonthlyCost == nil {
 		return "-"
 	}
 	return Printable(strings.TrimSpace(fmt.Sprintf("%.2f %s", *t.MonthlyCost, t.Currency)))
 }
 
-func storedTopicState(t inventory.Topic) string {
+func storedTopicState(t topicreport.Topic) string {
 	exists := t.Deleted.IsZero() && t.KeptUntil.IsZero()
 	switch {
 	case t.Gone:

@@ -8,11 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/linux"
-
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/marker"
 )

@@ -9,9 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/linux"
-
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 

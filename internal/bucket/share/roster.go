@@ -11,11 +11,10 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/linux"
+	"github.com/tierfs/tierfs/internal/objstore"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
-
-	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/diskwatch"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/metrics"
@@ -45,14 +45,14 @@ type Sources struct {
 	Cache      *chunkcache.Cache
 	Volume     *volume.Volume
 	Disk       *diskwatch.Watchdog
-	Pacer      *diskpace.Pacer // of the backing disk
+	Pacer      *diskpacer.Pacer // of the backing disk
 	Rules      *settings.Rules
 	Lifecycle  *lifecyclewatch.Monitor
 	Background *upload.Background
 	Backup     *backup.Backup        // may be nil
 	BackupSent *atomic.Int64         // bytes
 	Kafka      *clusterwatch.Watcher // may be nil
-	AutoSeeder *seeder.Seeder        // may be nil
+	AutoSeeder *replicaseed.Seeder   // may be nil
 	Log        *slog.Logger          // has the alerts
 
 	// The daemon's own parts report through these functions.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/flow"
@@ -82,7 +82,7 @@ func (r *Reporter) measureThroughput(ctx context.Context) {
 			s = r.src.Backup.Flow()
 			s.Sent = r.src.BackupSent.Load()
 			s.Read = s.Sent
-			s.WaitsForDisk = r.src.Pacer.Limits(diskpace.Backup)
+			s.WaitsForDisk = r.src.Pacer.Limits(diskpacer.Backup)
 			r.throughput.backup.Store(addSample(&backup, s, common))
 		}
 		r.throughput.limits.Store(&c.Upload)

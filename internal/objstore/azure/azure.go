@@ -5,7 +5,7 @@
 // except for one immediate retry after a clock skew error or a renewal of credentials. Calls stream
 // their data, and time out only when a connection hangs.
 //
-// Two parts do not use azblob. Package form decodes error responses, because the SDK extracts only
+// Two parts do not use azblob. Package wire decodes error responses, because the SDK extracts only
 // their code, and its message repeats the whole response, which can contain a signature. The type
 // tokens caches azidentity's tokens, because the SDK's cache makes requests outlast their contexts.
 //
@@ -20,7 +20,7 @@
 // body that does not match. The algorithm is CRC-64/NVME (polynomial 0xad93d23594c93659, reflected
 // 0x9a6c9329ac4bc9b5), as in objstore.Body, but the header is little-endian, unlike S3's. The
 // service does not store the checksum, so the same request also writes it to the blob's metadata
-// (see package form).
+// (see package wire).
 //
 // The service silently changes a key that contains a backslash or has a component that ends in a
 // dot. Such keys are rejected with ErrInvalid.

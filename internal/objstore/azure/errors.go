@@ -15,7 +15,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -103,7 +103,7 @@ func undecodable(err error) error {
 
 // classify classifies an error response by its error code, or else by its status.
 func (s *Store) classify(r *transport.Refusal) (text string, kind error) {
-	doc := form.ParseRefusal(r.Body)
+	doc := wire.ParseRefusal(r.Body)
 	code := transport.OneLine(cmp.Or(r.Header.Get("x-ms-error-code"), doc.Code))
 	text = strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.endpointURL, r.Status, code))
 	if doc.Message != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -57,6 +57,6 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		Modified: value(resp.LastModified).UTC(),
 		Archived: value(resp.AccessTier) == string(blob.AccessTierArchive),
 	}
-	info.Metadata, info.CRC64NVME, info.HasCRC = form.ParseMetadata(resp.Metadata)
+	info.Metadata, info.CRC64NVME, info.HasCRC = wire.ParseMetadata(resp.Metadata)
 	return info, nil
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -43,7 +43,7 @@ func compareHierarchical(a, b string) int {
 
 // checkOrder verifies that the keys of a response ascend, and records what the response shows about
 // the namespace.
-func (s *Store) checkOrder(in form.Listing) error {
+func (s *Store) checkOrder(in wire.Listing) error {
 	inBytes := true
 	inDirectories := true
 	last := ""
@@ -68,7 +68,7 @@ func (s *Store) checkOrder(in form.Listing) error {
 
 // afterSiblings returns the key at which a scan continues if its response ends among the low
 // siblings of a directory that contains after, or "". All of those siblings sort before after.
-func afterSiblings(blobs []form.Blob, after string) string {
+func afterSiblings(blobs []wire.Blob, after string) string {
 	if len(blobs) == 0 {
 		return ""
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -57,7 +57,7 @@ func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opt
 
 func uploadOptions(body objstore.Body, opts objstore.PutOptions) *blockblob.UploadOptions {
 	options := &blockblob.UploadOptions{
-		Metadata: form.Metadata(opts.Metadata, body.CRC64NVME),
+		Metadata: wire.Metadata(opts.Metadata, body.CRC64NVME),
 		Tier:     optional(blob.AccessTier(opts.StorageClass)),
 		// To compute the checksum itself, the SDK would read the whole body into memory.
 		TransactionalValidation: blob.TransferValidationTypeCRC64(body.CRC64NVME),

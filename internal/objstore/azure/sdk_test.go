@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/azure/azuretest"
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -33,7 +33,7 @@ func putWithoutSDK(t *testing.T, url, content string, headers map[string]string)
 	if err != nil {
 		t.Fatal(err)
 	}
-	form.Sign(req, azuretest.Account, key)
+	wire.Sign(req, azuretest.Account, key)
 
 	if _, _, err := transport.Document(transport.Client(&http.Transport{DisableKeepAlives: true}), req); err != nil {
 		t.Fatal(err)

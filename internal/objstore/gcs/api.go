@@ -15,7 +15,7 @@ import (
 	"google.golang.org/api/storage/v1"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/gcs/form"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -51,9 +51,9 @@ func (t apiClient) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 
-	check := form.CheckKind
+	check := wire.CheckKind
 	if req.Method == http.MethodDelete {
-		check = form.CheckNothing
+		check = wire.CheckNothing
 	}
 	if err := check(document); err != nil {
 		return nil, transport.UnexpectedResponse{Err: err}

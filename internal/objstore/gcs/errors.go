@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/gcs/form"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -29,7 +29,7 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 
 // classify classifies an error response by its reason, or else by its status.
 func (s *Store) classify(ctx context.Context, op, key string, r *transport.Refusal) error {
-	reason, message := form.ParseError(string(r.Body))
+	reason, message := wire.ParseError(string(r.Body))
 	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, reason))
 	if message != "" {
 		text += ": " + message
@@ -37,7 +37,7 @@ func (s *Store) classify(ctx context.Context, op, key string, r *transport.Refus
 	if r.Status == http.StatusNotFound {
 		return s.notFound(ctx, op, key, reason, message, text)
 	}
-	hint, kind := form.Classify(r.Status, reason, message)
+	hint, kind := wire.Classify(r.Status, reason, message)
 	if hint != "" {
 		text = strings.Replace(hint, fileSetting, s.creds.origin, 1) + ": " + text
 	}

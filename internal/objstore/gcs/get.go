@@ -12,7 +12,7 @@ import (
 	"google.golang.org/api/storage/v1"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/gcs/form"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -67,7 +67,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
 	for k, v := range o.Metadata {
-		if k == form.SumsKey {
+		if k == wire.SumsKey {
 			continue
 		}
 		if info.Metadata == nil {
@@ -76,11 +76,11 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		info.Metadata[strings.ToLower(k)] = v
 	}
 
-	put, ok := form.ParseSums(o.Metadata)
+	put, ok := wire.ParseSums(o.Metadata)
 	if !ok || o.Crc32c == "" { // not uploaded by tierfs, or the store keeps no CRC
 		return info, nil
 	}
-	if want := form.EncodeCRC32C(put.CRC32C); o.Crc32c != want {
+	if want := wire.EncodeCRC32C(put.CRC32C); o.Crc32c != want {
 		return objstore.Info{}, fmt.Errorf("head %s: %w: the stored object has CRC-32C %s, not %s", key, objstore.ErrChecksum, transport.OneLine(o.Crc32c), want)
 	}
 	info.CRC64NVME = put.CRC64NVME

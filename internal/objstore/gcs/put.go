@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/objstore/gcs/form"
+	"github.com/tierfs/tierfs/internal/objstore/gcs/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
 
@@ -36,19 +36,19 @@ type upload struct {
 	key  string
 	body objstore.Body
 	opts objstore.PutOptions
-	sums form.Sums
+	sums wire.Sums
 }
 
 // computeChecksums determines the body's CRC-32C, which the store compares with the received bytes.
 // This takes a pass over the body unless the Body already has that checksum.
 func (p *upload) computeChecksums(ctx context.Context) error {
 	if sum := p.body.CRC32C; sum != nil {
-		p.sums = form.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: *sum}
+		p.sums = wire.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: *sum}
 		return nil
 	}
 	crc32c := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	same, err := transport.SumAhead(ctx, p.body, crc32c)
-	p.sums = form.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: crc32c.Sum32()}
+	p.sums = wire.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: crc32c.Sum32()}
 	if !same {
 		// The body does not match its CRC-64, so send a wrong CRC-32C. The store then rejects the
 		// upload as other stores would, which lets a probe test whether the store enforces
@@ -70,12 +70,12 @@ func (s *Store) putOnce(ctx context.Context, p *upload) (result objstore.PutResu
 	case o.Name != p.key || o.Size != p.body.Size:
 		return result, fmt.Errorf("put %s: %w: the response describes %q with %d bytes", p.key, objstore.ErrTransient, o.Name, o.Size)
 	}
-	result.Verified = o.CRC32C == form.EncodeCRC32C(p.sums.CRC32C)
+	result.Verified = o.CRC32C == wire.EncodeCRC32C(p.sums.CRC32C)
 	return result, nil
 }
 
 // send uploads the bytes of r, and returns the service's description of the new object.
-func (s *Store) send(ctx context.Context, p *upload, r io.Reader) (o form.Object, _ error) {
+func (s *Store) send(ctx context.Context, p *upload, r io.Reader) (o wire.Object, _ error) {
 	req, err := s.insert(ctx, p, r)
 	if err != nil {
 		return o, err
@@ -88,7 +88,7 @@ func (s *Store) send(ctx context.Context, p *upload, r io.Reader) (o form.Object
 	if err != nil {
 		return o, err
 	}
-	if err := form.Parse(document, &o); err != nil {
+	if err := wire.Parse(document, &o); err != nil {
 		return o, transport.UnexpectedResponse{Err: err}
 	}
 	return o, nil
@@ -97,9 +97,9 @@ func (s *Store) send(ctx context.Context, p *upload, r io.Reader) (o form.Object
 // insert builds an upload request. Its first part describes the object, and its second part
 // contains the bytes.
 func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Request, error) {
-	o := form.Object{
+	o := wire.Object{
 		Name: p.key, ContentType: "application/octet-stream", StorageClass: p.opts.StorageClass,
-		CRC32C: form.EncodeCRC32C(p.sums.CRC32C), Metadata: p.sums.Metadata(p.opts.Metadata),
+		CRC32C: wire.EncodeCRC32C(p.sums.CRC32C), Metadata: p.sums.Metadata(p.opts.Metadata),
 	}
 	description, err := json.Marshal(o)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/stall"
@@ -77,7 +77,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	defer linux.FindCold(fd, before.Size).Drop()
 	// a missing index is not a finding here
 	index, _ := durable.ReadFile(dir, stem+bucket.IndexSuffix, maxIndexFile)
-	w := c.walk(ctx, diskpace.Scan(ctx, fd, before.Size), before.Size, start, index)
+	w := c.walk(ctx, diskpacer.Scan(ctx, fd, before.Size), before.Size, start, index)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -130,7 +130,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 	if err != nil {
 		return nil, err
 	}
-	found, err := seeder.Evaluate(ctx, l, p.topicID)
+	found, err := replicaseed.Evaluate(ctx, l, p.topicID)
 	isDamage := func(f catalog.Finding) bool {
 		return f.Kind.Severity() == catalog.Repaired || f.Kind.Severity() == catalog.Loss
 	}

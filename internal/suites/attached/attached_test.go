@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
@@ -262,7 +262,7 @@ func TestSeedKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, first *broker, name string) {
 		b := w.broker("seeded", first.cluster)
 		b.OpenLockFile()
-		found, err := seeder.Find(w.Context(), seeder.FindOptions{
+		found, err := replicaseed.Find(w.Context(), replicaseed.FindOptions{
 			Volume: b.Volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
 		}, []string{name})
 		w.must(err)

@@ -20,11 +20,11 @@ import (
 	"github.com/tierfs/tierfs/internal/cat"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -75,7 +75,7 @@ func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map
 			return err
 		},
 		"topics": func() error {
-			_, err := inventory.List(ctx, inventory.Options{Options: o, Topics: topics})
+			_, err := topicreport.List(ctx, topicreport.Options{Options: o, Topics: topics})
 			return err
 		},
 		"the drill, which plans an attach": func() error {
@@ -91,7 +91,7 @@ func oneTopicCommands(ctx context.Context, s *bucket.Bucket, seeded *broker) map
 			return err
 		},
 		"automatic seeding": func() error {
-			finder, err := seeder.NewFinder(ctx, seeder.FindOptions{Volume: seeded.volume, Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
+			finder, err := replicaseed.NewFinder(ctx, replicaseed.FindOptions{Volume: seeded.volume, Store: s, Prefix: prefix, SharePrefix: prefix}, []string{partition})
 			if err != nil {
 				return err
 			}

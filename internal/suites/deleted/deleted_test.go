@@ -22,8 +22,8 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -245,7 +245,7 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
-			found, err := seeder.Find(t.Context(), seeder.FindOptions{Volume: c.volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			found, err := replicaseed.Find(t.Context(), replicaseed.FindOptions{Volume: c.volume, Store: bucket.Plain(w.store), Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
 				t.Errorf("seeding with the ids %v accepts the deleted topic", ids)

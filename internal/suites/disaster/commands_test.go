@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/recovery/seeder"
 )
 
 // This file, attach_test.go and at_test.go are the only ones that call the recovery commands.
@@ -60,8 +60,8 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 func (w *world) runSeedCommand(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
 	w.must(b.volume.Seeder.Check(ctx))
-	options := seeder.FindOptions{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
-	found, err := seeder.Find(ctx, options, []string{name})
+	options := replicaseed.FindOptions{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
+	found, err := replicaseed.Find(ctx, options, []string{name})
 	w.must(err)
 	err = found[0].Seed(ctx, b.volume, func() {})
 	return outcome{failed: err != nil, err: err, reports: reportsOf(found[0].Findings)}

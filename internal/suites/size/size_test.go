@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/catalog/inventory"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
+	"github.com/tierfs/tierfs/internal/catalog/topicreport"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 	"github.com/tierfs/tierfs/upload/housekeep"
@@ -109,7 +109,7 @@ func TestAHundredVolumes(t *testing.T) {
 	})
 	t.Run("one topic", func(t *testing.T) {
 		m := &catalogtest.Meter{Store: b}
-		r, err := inventory.List(t.Context(), inventory.Options{Options: options(bucket.Plain(m), catalog.Scope{}), Topics: []string{topic}})
+		r, err := topicreport.List(t.Context(), topicreport.Options{Options: options(bucket.Plain(m), catalog.Scope{}), Topics: []string{topic}})
 		must(t, err)
 		if len(r.Topics) != 1 || len(r.Names) != size.Topics() || r.Topics[0].Partitions[0].End != catalogtest.LargeRecords {
 			t.Errorf("the report has %d names, and the topics %+v", len(r.Names), r.Topics)

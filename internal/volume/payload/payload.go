@@ -24,7 +24,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/stall"
 	"github.com/tierfs/tierfs/internal/volume/digest"
@@ -89,7 +89,7 @@ func (s Scanned) Digest() marker.Digest { return s.hasher.Digest() }
 // the checks and, through the page cache, the PUT.
 func (p *Payload) Scan(ctx context.Context, fd int, size int64) (s Scanned, err error) {
 	s = Scanned{fd: fd, size: size, hasher: remote.NewHasher(p.opt.Store), index: p.newIndexVerifier(size)}
-	data := io.TeeReader(diskpace.Scan(ctx, fd, size), io.MultiWriter(s.hasher, p.opt.Verified))
+	data := io.TeeReader(diskpacer.Scan(ctx, fd, size), io.MultiWriter(s.hasher, p.opt.Verified))
 	s.Contents, err = digest.Walk(data, size, p.opt.Start, p.opt.Broker.Format(), s.index)
 	return s, err
 }
@@ -104,7 +104,7 @@ func (p *Payload) DescribeValid(ctx context.Context, s Scanned) marker.Marker {
 // fewer bytes than size.
 func (p *Payload) ScanOpaque(ctx context.Context, fd int, size int64) (s Scanned, complete bool, err error) {
 	s = Scanned{fd: fd, size: size, hasher: remote.NewHasher(p.opt.Store), blocks: new(segment.BlockChecksumsWriter)}
-	n, err := io.CopyBuffer(io.MultiWriter(s.hasher, s.blocks), diskpace.Scan(ctx, fd, size), make([]byte, 1<<20))
+	n, err := io.CopyBuffer(io.MultiWriter(s.hasher, s.blocks), diskpacer.Scan(ctx, fd, size), make([]byte, 1<<20))
 	return s, n == size, err
 }
 
@@ -132,7 +132,7 @@ func (p *Payload) describe(rec marker.Marker, log objstore.Body) marker.Marker {
 
 // pacedReader returns a reader of the segment for an upload, which outlives ctx.
 func pacedReader(ctx context.Context, fd int) io.ReaderAt {
-	return diskpace.NewReader(context.WithoutCancel(ctx), fd)
+	return diskpacer.NewReader(context.WithoutCancel(ctx), fd)
 }
 
 // IsEncoded reports whether Encode has succeeded.

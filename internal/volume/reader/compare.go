@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -55,5 +55,5 @@ func compareFile(ctx context.Context, fd int, size int64, isCopy func(io.Reader)
 		return false, err
 	}
 	defer linux.FindCold(fd, st.Size).Drop()
-	return isCopy(diskpace.Scan(ctx, fd, st.Size))
+	return isCopy(diskpacer.Scan(ctx, fd, st.Size))
 }

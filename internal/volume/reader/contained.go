@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/diskpace"
+	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -29,7 +29,7 @@ func (r *Reader) CheckContained(ctx context.Context, fd int, rec marker.Marker) 
 
 	object := lazyBody{open: func() (io.ReadCloser, error) { return stored.Reader(r.opt.Store).Stream(ctx, 0, rec.Size) }}
 	defer object.close()
-	file := readableParts{ctx, diskpace.NewReader(ctx, fd)}
+	file := readableParts{ctx, diskpacer.NewReader(ctx, fd)}
 	return segment.CheckContained(file, st.Size, r.opt.Broker().Format(), stored.Served(&object))
 }
 

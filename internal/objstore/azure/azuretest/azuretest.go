@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/objstore/azure/form"
+	"github.com/tierfs/tierfs/internal/objstore/azure/wire"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
@@ -86,7 +86,7 @@ func (s *Server) make(ctx context.Context, name string) error {
 	}
 	req.Header.Set("x-ms-version", "2023-11-03")
 	req.Header.Set("x-ms-date", time.Now().UTC().Format(http.TimeFormat))
-	form.Sign(req, Account, key)
+	wire.Sign(req, Account, key)
 	pool, err := transport.Transport(transport.Options{}, time.Minute)
 	if err != nil {
 		return err
