@@ -1,6 +1,6 @@
 // Package remote is the only code that knows how a segment is stored: the bodies and the metadata
 // of its objects, the sizes that a HEAD or a listing must show, and where its index and its block
-// checksums are. Package backing names the objects; this package knows their content.
+// checksums are. Package bucket names the objects; this package knows their content.
 //
 // An upload consists of the segment's object and, as a rule, one sidecar object with the segment's
 // sidecar files. The upload's marker records the encoding of both. A plain object contains the

@@ -1,7 +1,7 @@
-// Package backend opens the object store that the settings name.
+// Package backend lists the kinds of stores, and opens one by its location. Opening a store sends no
+// request; objstore.Probe tests whether the store works.
 //
-// No other product package imports a backend: the rest of tierfs uses objstore.Store. Opening a
-// store sends no request; objstore.Probe tests whether the store works.
+// No other product package imports a cloud's backend: the rest of tierfs uses objstore.Store.
 package backend
 
 import (
