@@ -100,7 +100,8 @@ func (m *model) wanted(o Options, from uint64) (want []writtenRecord) {
 func (m *model) check(t *testing.T, b *catalogtest.Bucket, o Options, from uint64) {
 	lines, report := cat(t, b, o)
 	p, want := report.Partitions[0], m.wanted(o, from)
-	if p.Err != nil || p.End != m.next {
+	isHeldBack := !o.Until.IsZero() && p.Open != nil && p.Err != nil && strings.Contains(p.Err.Error(), "began before --until")
+	if (p.Err != nil && !isHeldBack) || p.End != m.next {
 		t.Fatalf("%+v from %d: got %+v, want the end %d", o, from, p, m.next)
 	}
 	isOpen := func(r writtenRecord) bool { return !o.Uncommitted && r.outcome != nil && *r.outcome == kafka.Member }
@@ -108,7 +109,11 @@ func (m *model) check(t *testing.T, b *catalogtest.Bucket, o Options, from uint6
 		if i := slices.IndexFunc(m.records, func(r writtenRecord) bool { return r.offset >= *p.Open }); !isOpen(m.records[i]) {
 			t.Fatalf("%+v from %d: stopped at offset %d, which is not in an open transaction", o, from, *p.Open)
 		}
+		all := len(want)
 		want = slices.DeleteFunc(want, func(r writtenRecord) bool { return r.offset >= *p.Open })
+		if len(want) < all && !o.Until.IsZero() && !isHeldBack {
+			t.Fatalf("%+v from %d: an open transaction holds back records before the time, without an error", o, from)
+		}
 	}
 	if len(lines) != len(want) {
 		t.Fatalf("%+v from %d: got %d records, want %d", o, from, len(lines), len(want))
