@@ -22,7 +22,8 @@ const (
 
 // ForecastPacks predicts the size of all packs that a backup of these partitions would have in the
 // store now. A pack stays as long as any partition needs it, so the result is between one and many
-// times the size of the active segments. It replays the rounds with sizes instead of records.
+// times the size of the active segments. It replays the rounds with sizes instead of records,
+// and without evacuations.
 func ForecastPacks(partitions []Growth, interval time.Duration) int64 {
 	var oldest time.Duration
 	for _, g := range partitions {

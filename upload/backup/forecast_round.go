@@ -10,7 +10,7 @@ type MeanRound struct {
 }
 
 // ForecastRound replays the rounds between two rolls of a partition. Like [MergeReads], it omits the
-// moves out of sparse packs.
+// moves out of sparse packs. It also omits the evacuations, which upload a tail again about once per history.
 func ForecastRound(g Growth, interval time.Duration) MeanRound {
 	rounds := min(max(1, int(g.RollInterval/interval)), maxForecastRounds)
 

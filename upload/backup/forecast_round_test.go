@@ -40,7 +40,7 @@ func TestForecastOfARound(t *testing.T) {
 		store := &packMeter{Store: sim.New(sim.Options{})}
 		v := backuptest.NewVolume("v")
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-		b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, Now: func() time.Time { return now }})
+		b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, History: defaultHistory, Now: func() time.Time { return now }})
 		var logs []*backuptest.Partition
 		for i := range c.partitions {
 			logs = append(logs, v.Create(fmt.Sprint("t-", i), "AAAAAAAAAAAAAAAAAAAAAQ", 0))

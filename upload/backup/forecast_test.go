@@ -27,7 +27,7 @@ func TestSizeOfThePacks(t *testing.T) {
 		store := sim.New(sim.Options{})
 		v := backuptest.NewVolume("v")
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-		b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, Now: func() time.Time { return now }})
+		b := backup.New(backup.Options{Volume: v, Store: bucket.Plain(store), Interval: time.Minute, History: defaultHistory, Now: func() time.Time { return now }})
 		var logs []*backuptest.Partition
 		for i := range partitions {
 			logs = append(logs, v.Create(fmt.Sprint("t-", i), "AAAAAAAAAAAAAAAAAAAAAQ", 0))
@@ -80,3 +80,6 @@ func BenchmarkForecastOfAWeek(b *testing.B) {
 		b.ReportMetric(float64(backup.ForecastPacks(all, time.Minute))/(1500*100*week.Seconds()), "packs/active")
 	}
 }
+
+// defaultHistory is the default of backup.history. The forecasts omit the rewrites that a shorter one causes.
+func defaultHistory(string) time.Duration { return 24 * time.Hour }

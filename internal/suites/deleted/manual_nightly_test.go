@@ -16,7 +16,7 @@ func TestRemoveSegments(t *testing.T) {
 		starts         []uint64
 		current, later string
 	}{
-		"oldest":       {[]uint64{0, 10, 20, 30, 40, 50}, "60-65", "50-65"}, // 50 is in the pack of 60
+		"oldest":       {[]uint64{0, 10, 20, 30, 40, 50}, "60-65", "60-65"}, // although 50 was in the pack of 60
 		"newest first": {[]uint64{20, 10, 0}, "30-65", "30-65"},
 		"middle":       {[]uint64{10}, "0-65", "0-65"}, // it waits for `tierfs evict`
 	} {
