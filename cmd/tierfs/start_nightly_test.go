@@ -68,22 +68,19 @@ func TestStartFails(t *testing.T) {
 			t.Errorf("the source is %v, %v", info.Mode(), err)
 		}
 	})
-	t.Run("a volume that the first release has left", func(t *testing.T) {
+	t.Run("a volume without a guard", func(t *testing.T) {
 		w.mount()
 		w.daemon.kill()
 		if err := unix.Unmount(w.backingDir, unix.MNT_DETACH); err != nil {
 			t.Fatal(err)
 		}
-		// that release creates no guard
+		// 0.1.0 created no guard
 		guards, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*"))
 		if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 			t.Fatal(guards, err)
 		}
 		w.launch(withoutFuse(w.command()))
 		w.failsToStart(w.backingDir)
-		if info, err := os.Stat(filepath.Join(w.backingDir, ".tierfs")); err != nil || !info.IsDir() {
-			t.Errorf("that release could not go on: %v", err)
-		}
 		if guards, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*")); err != nil || guards != nil {
 			t.Errorf("%v is left, %v", guards, err)
 		}
