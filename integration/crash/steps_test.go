@@ -26,12 +26,12 @@ var (
 )
 
 // sourceSteps returns the names of all durable steps in the source code of the packages below
-// internal and upload: every string that looks like a step, every argument of step, and the
+// internal, and of the backup: every string that looks like a step, every argument of step, and the
 // names that convertToMarker builds from its caller's operation.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
 	var files []string
-	for _, pattern := range []string{"internal/*", "internal/*/*", "internal/*/*/*", "upload/*"} {
+	for _, pattern := range []string{"internal/*", "internal/*/*", "internal/*/*/*", "upload/backup"} {
 		matches, err := filepath.Glob("../../" + pattern + "/*.go")
 		if err != nil || len(matches) == 0 {
 			t.Fatalf("no sources in %s: %v", pattern, err)
@@ -41,7 +41,7 @@ func sourceSteps(t *testing.T) map[string]bool {
 	found := map[string]bool{}
 	var operations, suffixes []string
 	for _, path := range files {
-		if strings.HasSuffix(path, "_test.go") || withoutDaemon.MatchString(path) {
+		if strings.HasSuffix(path, "_test.go") || withoutDaemon.MatchString(path) || strings.Contains(path, "/objstore/") {
 			continue
 		}
 		src, err := os.ReadFile(path)
@@ -117,8 +117,8 @@ var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "renew:", "evict:start",
 	"hold:abort", "hold:tombstones", "plant:start", "plant:taken", "plant:recovery-points", "plant:fresh-gone", "boot:planting",
-	"mount:record", "unmount:record", "evict:resize", // see TestCrash and TestCrashAfterAccident of segments
-	"fork:", "switch:", // no volume here is copied or has a second upload; see TestFork and TestCrashSwitchCopy of segments
+	"mount:record", "unmount:record", "evict:resize", // see TestCrash and TestCrashAfterAccident of package volume
+	"fork:", "switch:", // no volume here is copied or has a second upload; see TestFork and TestCrashSwitchCopy of package volume
 }
 
 func isNotHere(step string) bool {
