@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/mountinfo"
 )
 
@@ -59,7 +60,7 @@ func otherAlternatives(cmd *cobra.Command) []alternative {
 func describeAlternatives(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for i, a := range otherAlternatives(cmd) {
-			cmd.Long += fmt.Sprintf("%s\nTo %s, use \"tierfs %s\".", when(i == 0, "\n"), a.purpose, a.name)
+			cmd.Long += fmt.Sprintf("%s\nTo %s, use \"tierfs %s\".", human.When(i == 0, "\n"), a.purpose, a.name)
 		}
 	}
 }

@@ -192,7 +192,7 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 			return name == "from" || name == "store"
 		})
 		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"},
-			unused, strings.Fields(when(hasMounts, "target-store")))
+			unused, strings.Fields(human.When(hasMounts, "target-store")))
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):

@@ -77,7 +77,7 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: rehydrated segments stay local%s; run the command again to continue",
-				when(what.Off, ", and tiering stays off where the command has already turned it off"))
+				human.When(what.Off, ", and tiering stays off where the command has already turned it off"))
 		}
 		return err
 	}

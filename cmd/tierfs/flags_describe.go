@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // The annotations of a flag that describe its value.
@@ -53,7 +55,7 @@ func settingPlaceholder(path string) string {
 
 // describeFlag returns a flag as it is typed, and its description.
 func describeFlag(f *pflag.Flag) (term, text string) {
-	term = when(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name
+	term = human.When(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name
 	if f.NoOptDefVal != "" { // a switch, which needs no value
 		return term, f.Usage
 	}

@@ -142,11 +142,3 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	return fmt.Errorf("unknown command %q; `%s` lists the commands", args[0], helpLine(cmd))
 }
-
-// when returns text if the condition is true, and "" otherwise.
-func when(condition bool, text string) string {
-	if condition {
-		return text
-	}
-	return ""
-}

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/catalog/overview"
 	"github.com/tierfs/tierfs/internal/catalog/topicreport"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check/drill"
 	"github.com/tierfs/tierfs/internal/recovery/realign"
@@ -53,7 +54,7 @@ func TestJSONReports(t *testing.T) {
 // jsonFields returns the path and the type of each value in the JSON of t. A question mark follows the type
 // of an optional value.
 func jsonFields(path string, t reflect.Type, optional bool) (lines []string) {
-	line := func(kind string) []string { return []string{path + " " + kind + when(optional, "?")} }
+	line := func(kind string) []string { return []string{path + " " + kind + human.When(optional, "?")} }
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		return jsonFields(path, t.Elem(), optional)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // These texts are in Markdown, from which the libraries generate the pages.
@@ -96,14 +97,14 @@ func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath
 func settingsPage() string {
 	page := settingsIntroduction
 	for _, k := range config.Keys() {
-		page += definition(k.Path+when(k.Default != "", " = "+k.Default), k.Help)
+		page += definition(k.Path+human.When(k.Default != "", " = "+k.Default), k.Help)
 	}
 	return page + "# SEE ALSO\n**tierfs(8)**, **tierfs-config(8)**, **tierfs-reload(8)**\n"
 }
 
 // convertToMarkdown rewrites the plain texts of a command, and adds what only its man page says.
 func convertToMarkdown(c *cobra.Command) {
-	c.Long = asMarkdown(c.Long + when(hasSettingFlags(c), "\n\n"+settingFlagsNote))
+	c.Long = asMarkdown(c.Long + human.When(hasSettingFlags(c), "\n\n"+settingFlagsNote))
 	if c.HasAvailableSubCommands() {
 		c.Long += "\n\n# COMMANDS\n"
 	}

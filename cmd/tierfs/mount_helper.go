@@ -155,7 +155,7 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 			return human.Usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
 		case !sloppy:
 			near := nearestFlag(known, flag)
-			problem := human.WithAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
+			problem := human.WithAdvice("the option "+name+" is not known", human.When(near != "", "did you mean "+near+"?"))
 			return human.Usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
 		}
 	}

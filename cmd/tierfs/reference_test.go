@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/config"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/serve"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/metrics/health"
@@ -93,8 +94,8 @@ func commandsReference() string {
 				own = append(own, f.row)
 			}
 		}
-		b.WriteString(when(len(own) > 0, "\n"+header+strings.Join(own, "")))
-		b.WriteString(when(len(common) > 0, "\nCommon flags: "+strings.Join(common, ", ")+"\n"))
+		b.WriteString(human.When(len(own) > 0, "\n"+header+strings.Join(own, "")))
+		b.WriteString(human.When(len(common) > 0, "\nCommon flags: "+strings.Join(common, ", ")+"\n"))
 	}
 	return b.String()
 }
@@ -123,7 +124,7 @@ func settingsReference() string {
 			section = k.Path[:dot]
 			fmt.Fprintf(&b, "\n### [%s]\n\n| Key | Default | Needs | Description |\n|---|---|---|---|\n", section)
 		}
-		value := when(k.Default != "", "`"+k.Default+"`")
+		value := human.When(k.Default != "", "`"+k.Default+"`")
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Path[dot+1:], value, needs[config.EffectOf(k.Path)], markdown(k.Help))
 	}
 	return b.String()
@@ -174,7 +175,7 @@ func metricRow(t *testing.T, c prometheus.Collector, d *prometheus.Desc) string 
 	case prometheus.Histogram, *prometheus.HistogramVec:
 		kind = "histogram"
 	}
-	return fmt.Sprintf("| `%s%s` | %s | %s |\n", name, when(labels != "{}", labels), kind, markdown(help))
+	return fmt.Sprintf("| `%s%s` | %s | %s |\n", name, human.When(labels != "{}", labels), kind, markdown(help))
 }
 
 // problemsReference lists the codes by severity. Each links to its section of the page.

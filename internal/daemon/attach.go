@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/location"
@@ -67,7 +68,7 @@ func (a *attachCommands) DiscardAttach(ctx context.Context, what admin.AttachReq
 func attachResult(r attachdir.Result, err error) (admin.AttachResult, error) {
 	result := admin.AttachResult{Node: r.Node, Confirmed: r.Confirmed, Partitions: []admin.AttachedPartition{}}
 	for _, o := range r.Partitions {
-		result.Partitions = append(result.Partitions, admin.AttachedPartition{Partition: o.Name, Existed: o.Existed, Opened: o.Opened, Refused: message(o.Err)})
+		result.Partitions = append(result.Partitions, admin.AttachedPartition{Partition: o.Name, Existed: o.Existed, Opened: o.Opened, Refused: human.ErrorText(o.Err)})
 	}
 	return result, err
 }

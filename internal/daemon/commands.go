@@ -168,7 +168,7 @@ func evictResult(r evict.Result) admin.EvictResult {
 		Repaired: r.Repaired.Segments, RepairedBytes: r.Repaired.Bytes,
 		UploadedBefore: r.UploadedBefore.Segments, UploadedBeforeBytes: r.UploadedBefore.Bytes,
 		EvictedBefore: r.EvictedBefore.Segments, EvictedBeforeBytes: r.EvictedBefore.Bytes,
-		Stayed: []admin.Stayed{}, Cause: message(r.Cause),
+		Stayed: []admin.Stayed{}, Cause: human.ErrorText(r.Cause),
 	}
 	all := slices.AppendSeq(slices.Collect(maps.Keys(r.Stayed)), maps.Keys(r.NotDue))
 	slices.Sort(all)

@@ -111,10 +111,3 @@ func (d *daemon) ready() error {
 	}
 	return nil
 }
-
-func message(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}

@@ -100,7 +100,7 @@ func (m *keyMonitor) status(encrypted status.EncryptedData) *status.Encryption {
 	s := m.ring.Status()
 	encrypted.Keys = append([]string{}, m.ring.Names()...)
 	e := &status.Encryption{
-		State: "off", Key: s.Key, Error: message(m.problem(s, encrypted)),
+		State: "off", Key: s.Key, Error: human.ErrorText(m.problem(s, encrypted)),
 		Since: s.Since, Warning: s.Warning, NoRecoveryKey: s.NoRecoveryKey, Data: &encrypted,
 	}
 	switch {

@@ -97,7 +97,7 @@ func (t *recoveryTester) openStore() (*bucket.Bucket, func() error) {
 
 // record publishes the result of a test, and reports whether the samples are done with.
 func (t *recoveryTester) record(read int, err error) (done bool) {
-	result := status.RecoveryTest{State: "not_checked", Time: time.Now(), Why: message(err)}
+	result := status.RecoveryTest{State: "not_checked", Time: time.Now(), Why: human.ErrorText(err)}
 	switch {
 	case errors.Is(err, errPostponed):
 	case err == nil, errors.Is(err, errNoSamples):

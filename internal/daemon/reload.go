@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/logging"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
@@ -94,7 +95,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 	}
 	alert.Clear(r.log, process.ReloadCondition)
 	result = settings.Reloaded(changes)
-	result.Failed = message(errors.Join(listening, storeErr, kafkaErr))
+	result.Failed = human.ErrorText(errors.Join(listening, storeErr, kafkaErr))
 	result.Warnings = slices.Concat(warnings, settings.LogSuspect(r.log, read), r.rules.logIdle())
 	err = process.KeepReloaded(r.keeper, now, later) // first, so that a takeover does not return to the old encryption settings
 	r.keys.reload(ctx, &result)

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/process"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const (
@@ -75,7 +76,7 @@ func (r *reloader) recordReload(result admin.Reloaded, err error) {
 	if !r.settings.initial.Mount.Sidecar {
 		return
 	}
-	u := &unapplied{failure: cmp.Or(message(err), result.Failed)}
+	u := &unapplied{failure: cmp.Or(human.ErrorText(err), result.Failed)}
 	for _, setting := range slices.Concat(result.AtUpgrade, result.AtMount) {
 		u.pending = append(u.pending, setting.Key)
 	}

@@ -79,3 +79,19 @@ func WithoutControls(s string) string {
 		return r
 	}, s)
 }
+
+// When returns text if the condition is true, and "" otherwise.
+func When(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+// ErrorText returns the message of an error, or "" for nil.
+func ErrorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}

@@ -19,8 +19,8 @@ import (
 // Plan says what a plan does.
 func Plan(w io.Writer, plan *attachplan.Plan) {
 	fmt.Fprintf(w, "plan %s: from cluster %s in %s to cluster %s%s%s%s\n", plan.ID, plan.Source.Cluster, plan.Source.Store, plan.Target.Cluster,
-		when(!plan.Until.IsZero(), ", until "+human.Time(plan.Until)),
-		when(!plan.At.IsZero(), ", as of "+PointTime(plan.At)), when(plan.IncludeRemoved, ", with removed records"))
+		human.When(!plan.Until.IsZero(), ", until "+human.Time(plan.Until)),
+		human.When(!plan.At.IsZero(), ", as of "+PointTime(plan.At)), human.When(plan.IncludeRemoved, ", with removed records"))
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tREPLICAS\tOFFSETS\tREFERENCED\tCOPIED PER REPLICA\tPOLICY\tRETENTION.MS")
 	for _, t := range plan.Topics {
@@ -30,7 +30,7 @@ func Plan(w io.Writer, plan *attachplan.Plan) {
 			referenced += p.ReferencedBytes
 			copied += p.CopiedBytes
 		}
-		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, when(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
+		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, human.When(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), cmp.Or(t.Configs["cleanup.policy"], "-"), cmp.Or(t.Configs["retention.ms"], "-"))
 	}
 	_ = table.Flush() // an error means that the output is closed
@@ -179,7 +179,7 @@ func brokerList(nodes []int32) string {
 	for _, node := range nodes {
 		ids = append(ids, strconv.Itoa(int(node)))
 	}
-	return "broker" + when(len(ids) > 1, "s") + " " + strings.Join(ids, ", ")
+	return "broker" + human.When(len(ids) > 1, "s") + " " + strings.Join(ids, ", ")
 }
 
 // Prepared prints what the mounts have prepared, and the command that creates the topics.
@@ -210,7 +210,7 @@ func Prepared(w io.Writer, plan *attachplan.Plan, planFile string, mounts []atta
 	if unopened {
 		fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
 	}
-	fmt.Fprintf(w, "next%s: %s\n", when(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
+	fmt.Fprintf(w, "next%s: %s\n", human.When(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
 	return next
 }
 
@@ -226,7 +226,7 @@ func Discarded(w io.Writer, results []attach.MountResult) {
 			}
 		}
 		fmt.Fprintf(w, "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
-			when(opened > 0, fmt.Sprintf(", and kept %d that the broker has opened", opened)))
+			human.When(opened > 0, fmt.Sprintf(", and kept %d that the broker has opened", opened)))
 	}
 
 }

@@ -53,8 +53,8 @@ func backupText(s *status.Status) string {
 	case len(s.BackupExcluded) > 0:
 		text = "up to date, except for the following topics"
 	}
-	return text + when(b.Packs > 0, fmt.Sprintf("; %s in %s", human.Size(b.Bytes), human.Quantity(b.Packs, "pack"))) +
-		when(b.Error != "", "; "+Printable(b.Error))
+	return text + human.When(b.Packs > 0, fmt.Sprintf("; %s in %s", human.Size(b.Bytes), human.Quantity(b.Packs, "pack"))) +
+		human.When(b.Error != "", "; "+Printable(b.Error))
 }
 
 // recoveryTest prints the result of the last recovery test.
@@ -77,17 +77,17 @@ func (t statusTable) kafka(k *status.KafkaConnection) {
 	text := "not read yet"
 	if !k.Captured.IsZero() {
 		text = fmt.Sprintf("%s%s, read %s ago", human.Quantity(k.Topics, "topic"),
-			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")),
+			human.When(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")),
 			max(0, time.Since(k.Captured)).Round(time.Second))
 	}
-	text += when(!k.Saved.IsZero(), ", saved as of "+human.Time(k.Saved))
-	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+Printable(k.Error)))
+	text += human.When(!k.Saved.IsZero(), ", saved as of "+human.Time(k.Saved))
+	t.row("cluster state", "%s%s", text, human.When(k.Error != "", "; "+Printable(k.Error)))
 	if k.RecoveryPoint.IsZero() && k.PointDelay == "" {
 		return
 	}
 	text = "none yet"
 	if !k.RecoveryPoint.IsZero() {
-		text = "as of " + PointTime(k.RecoveryPoint) + when(k.Writer != "", ", by volume "+k.Writer)
+		text = "as of " + PointTime(k.RecoveryPoint) + human.When(k.Writer != "", ", by volume "+k.Writer)
 	}
-	t.row("recovery point", "%s%s", text, when(k.PointDelay != "", "; delayed: "+k.PointDelay))
+	t.row("recovery point", "%s%s", text, human.When(k.PointDelay != "", "; delayed: "+k.PointDelay))
 }

@@ -32,7 +32,7 @@ func Dropped(w io.Writer, d volumeops.Dropped, complete bool) {
 // Warmed prints what `tierfs cache warm` has loaded. since may be zero.
 func Warmed(w io.Writer, r admin.WarmResult, since time.Time) {
 	if r.Segments == 0 {
-		fmt.Fprintf(w, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+human.Time(since)))
+		fmt.Fprintf(w, "nothing to load: there are no evicted segments%s\n", human.When(!since.IsZero(), " with records since "+human.Time(since)))
 	} else {
 		fmt.Fprintf(w, "cached %s of %s in %s; fetched %s from the store\n",
 			human.Size(r.CachedBytes), human.Size(r.Bytes),

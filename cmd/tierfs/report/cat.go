@@ -20,7 +20,7 @@ func CatEnds(w io.Writer, topic string, r *cat.Report) {
 	for _, one := range r.Partitions {
 		if one.Stored {
 			fmt.Fprintf(w, "%s: the store ends before offset %d%s\n", one.Name, one.End,
-				when(one.Watermark > one.End, fmt.Sprintf("; the broker had reached offset %d", one.Watermark)))
+				human.When(one.Watermark > one.End, fmt.Sprintf("; the broker had reached offset %d", one.Watermark)))
 		}
 		if one.Open != nil {
 			fmt.Fprintf(w, "%s: stopped at offset %d, in a transaction that is open where the store ends; --isolation read_uncommitted reads the rest\n", one.Name, *one.Open)

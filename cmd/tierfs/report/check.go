@@ -83,7 +83,7 @@ func printDrilledCluster(w io.Writer, c drill.Cluster) {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tRESULT\tPARTITIONS\tSIZE\tUP TO\tAGE")
 	for _, t := range c.Topics {
-		upTo := when(!t.Newest.IsZero(), human.Time(t.Newest))
+		upTo := human.When(!t.Newest.IsZero(), human.Time(t.Newest))
 		extent := "-\t-"
 		if t.Result == drill.Attachable {
 			extent = fmt.Sprintf("%d\t%s", len(t.Partitions), human.Size(t.Bytes))

@@ -21,7 +21,7 @@ import (
 // onlyProblems is set. Every text from the store passes through printable.
 func Clusters(w io.Writer, r *overview.Report, location string, onlyProblems bool) error {
 	for i, c := range r.Clusters {
-		fmt.Fprintf(w, "%scluster %s in %s\n", when(i > 0, "\n"), Printable(cmp.Or(c.ID, "without an id")), location)
+		fmt.Fprintf(w, "%scluster %s in %s\n", human.When(i > 0, "\n"), Printable(cmp.Or(c.ID, "without an id")), location)
 		printClusterProblems(w, &c, r.Now)
 		if onlyProblems {
 			continue
@@ -95,7 +95,7 @@ func printClusterVolumes(w io.Writer, c *overview.Cluster, now time.Time) error 
 		if v.Severity != "" {
 			health = strings.ToUpper(health)
 		}
-		cells := []string{v.Node, v.Host, v.Name + when(v.Clone, " (clone)"), version, health, age, disk, local, remote, saved, backup, strings.Join(v.Problems, ", ")}
+		cells := []string{v.Node, v.Host, v.Name + human.When(v.Clone, " (clone)"), version, health, age, disk, local, remote, saved, backup, strings.Join(v.Problems, ", ")}
 		for i, cell := range cells {
 			cells[i] = Printable(cmp.Or(cell, "-"))
 		}
@@ -131,7 +131,7 @@ func diskShare(s summary.Sizes) string {
 
 func backupAge(s *summary.Summary) string {
 	if s.Backup == "on" {
-		return secondsAsDuration(s.BackupAgeSeconds).String() + when(len(s.BackupExcluded) > 0, " (partial)")
+		return secondsAsDuration(s.BackupAgeSeconds).String() + human.When(len(s.BackupExcluded) > 0, " (partial)")
 	}
 	return cmp.Or(s.Backup, "off")
 }
@@ -161,7 +161,7 @@ func printClusterTotals(w io.Writer, totals *overview.Totals) error {
 	}
 	for _, c := range totals.Costs {
 		t.row("cost", "%s%s", costText(&c.Cost),
-			when(c.Volumes < totals.Volumes, fmt.Sprintf(" (%d of %d volumes)", c.Volumes, totals.Volumes)))
+			human.When(c.Volumes < totals.Volumes, fmt.Sprintf(" (%d of %d volumes)", c.Volumes, totals.Volumes)))
 	}
 	if len(totals.Costs) == 0 {
 		t.row("cost", "unknown: set [prices] in the mounts' settings")

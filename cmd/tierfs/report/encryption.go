@@ -19,10 +19,10 @@ func (t statusTable) encryption(s *status.Status) {
 	if e == nil {
 		return
 	}
-	t.row("encryption", "%s%s%s", strings.ReplaceAll(e.State, "_", " "), when(e.Key != "", ", key "+e.Key), when(e.Error != "", ", but the key is missing or wrong"))
+	t.row("encryption", "%s%s%s", strings.ReplaceAll(e.State, "_", " "), human.When(e.Key != "", ", key "+e.Key), human.When(e.Error != "", ", but the key is missing or wrong"))
 	if d := e.Data; d != nil {
 		t.row("encrypted", "%s of %s in the store%s", human.Segments(d.Segments, d.Bytes), human.Size(s.Stored.SegmentBytes),
-			when(d.Segments > 0 && len(d.Keys) > 0, ", with "+strings.Join(d.Keys, " or ")))
+			human.When(d.Segments > 0 && len(d.Keys) > 0, ", with "+strings.Join(d.Keys, " or ")))
 	}
 	if e.NoRecoveryKey {
 		t.row("recovery key", "none, so the data is lost with its only identity; add one with `tierfs keys new FILE` and `tierfs keys add RECIPIENT %s`",
@@ -39,12 +39,12 @@ func Keys(w io.Writer, keys []keystore.Info, done string) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s  %s%s, created %s\n", k.Name, strings.ReplaceAll(k.State, "decrypt_only", "readable (this identity is not a writer)"),
-			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
+			human.When(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
 		for _, r := range k.Recipients {
-			fmt.Fprintf(&b, "  recipient %s%s\n", r, when(slices.Contains(k.Writers, r), " (writer)"))
+			fmt.Fprintf(&b, "  recipient %s%s\n", r, human.When(slices.Contains(k.Writers, r), " (writer)"))
 		}
 	}
-	_, err := io.WriteString(w, b.String()+when(done != "", done+"\n"))
+	_, err := io.WriteString(w, b.String()+human.When(done != "", done+"\n"))
 	return err
 }
 

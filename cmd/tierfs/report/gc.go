@@ -66,7 +66,7 @@ func printLost(w io.Writer, plan *gc.Plan) {
 	default:
 		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
 		for _, r := range current {
-			fmt.Fprintf(w, "  %s%s%s\n", r, topicIDSuffix(r.TopicID), when(plan.DeletedTopics[r.TopicID], ", of a deleted topic"))
+			fmt.Fprintf(w, "  %s%s%s\n", r, topicIDSuffix(r.TopicID), human.When(plan.DeletedTopics[r.TopicID], ", of a deleted topic"))
 		}
 	}
 	printByTopic(w, "history: Kafka has already removed older records of these topics, and gc deletes what could undo that:", partitionsOf(removed))
@@ -84,11 +84,11 @@ func topicIDSuffix(id string) string {
 func printGCVolumes(w io.Writer, plan *gc.Plan) {
 	for _, v := range plan.Volumes {
 		fmt.Fprintf(w, "  %s, node %s: last written %s; %s%s\n", v.Name, Printable(cmp.Or(v.Node, "unknown")), ago(v.Seen), v.State,
-			when(v.Earlier, "; includes the objects of an earlier disk with this name"))
+			human.When(v.Earlier, "; includes the objects of an earlier disk with this name"))
 	}
 	for _, v := range plan.Reformatted {
 		fmt.Fprintf(w, "  %s: stays, because it belongs to cluster %s now; gc deletes its backup of this cluster%s\n", v.Name, Printable(v.Cluster),
-			when(!v.Until.IsZero(), ", and its mount deletes the segments after "+human.Time(v.Until)))
+			human.When(!v.Until.IsZero(), ", and its mount deletes the segments after "+human.Time(v.Until)))
 	}
 	if len(plan.Clones) > 0 {
 		fmt.Fprintf(w, "not deleted: the cluster's clones and forked disks, which you can remove by name: %s\n", strings.Join(plan.Clones, ", "))

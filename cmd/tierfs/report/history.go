@@ -111,7 +111,7 @@ func printBlockers(w io.Writer, topics []topicreport.Topic) {
 	}
 	for _, text := range slices.Sorted(maps.Keys(names)) {
 		all := slices.Compact(names[text])
-		which := strings.Join(all[:min(len(all), maxNames)], ", ") + when(len(all) > maxNames, fmt.Sprintf(" and %d more", len(all)-maxNames))
+		which := strings.Join(all[:min(len(all), maxNames)], ", ") + human.When(len(all) > maxNames, fmt.Sprintf(" and %d more", len(all)-maxNames))
 		fmt.Fprintf(w, "\nERASED BEFORE of %s: %s\n", which, text)
 	}
 }

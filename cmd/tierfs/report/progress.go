@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/schollz/progressbar/v3"
+
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const (
@@ -96,6 +98,6 @@ func StartCountdown(w io.Writer, terminal bool, end time.Time) (stop func()) {
 	return sync.OnceFunc(func() {
 		close(stopped)
 		printer.Wait()
-		fmt.Fprint(w, when(terminal, eraseLine))
+		fmt.Fprint(w, human.When(terminal, eraseLine))
 	})
 }

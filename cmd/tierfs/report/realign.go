@@ -19,7 +19,7 @@ func Realignment(w io.Writer, r *realign.Report, executed bool) error {
 		fmt.Fprintf(table, "%s is unfinished; --yes for its topic restores its replicas %v.\n", Printable(in.Name()), in.Replicas)
 	}
 	if len(r.Partitions) == 0 {
-		fmt.Fprintf(table, "No %spartition has diverged.\n", when(len(r.Unfinished)+len(r.Uncompared) > 0, "compared "))
+		fmt.Fprintf(table, "No %spartition has diverged.\n", human.When(len(r.Unfinished)+len(r.Uncompared) > 0, "compared "))
 		return table.Flush()
 	}
 	fmt.Fprintln(table, "PARTITION\tWASTED\tPER MONTH\tKEEP\tREPLACE\tACTION")
@@ -50,7 +50,7 @@ func Realignment(w io.Writer, r *realign.Report, executed bool) error {
 	if executed {
 		fmt.Fprintf(table, ".\nThe store frees %s when the old objects expire.\n", human.Size(freed))
 	} else {
-		fmt.Fprintf(table, ".\nNothing was changed.%s\n", when(freed > 0, " Add --yes to free "+human.Size(freed)+"."))
+		fmt.Fprintf(table, ".\nNothing was changed.%s\n", human.When(freed > 0, " Add --yes to free "+human.Size(freed)+"."))
 	}
 	return table.Flush()
 }
@@ -73,5 +73,5 @@ func realignAction(d *realign.Diverged, executed bool) string {
 func UncomparedText(partitions []string) string {
 	n := len(partitions)
 	return fmt.Sprintf("%s (%s%s) could not be fully compared, because a replica has no manifest",
-		quantity(n, "partition"), strings.Join(partitions[:min(n, 3)], ", "), when(n > 3, ", …"))
+		quantity(n, "partition"), strings.Join(partitions[:min(n, 3)], ", "), human.When(n > 3, ", …"))
 }

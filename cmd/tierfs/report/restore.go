@@ -34,7 +34,7 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 		file, _ := filepath.Abs(e.IdentityFile)
 		flags = " --encryption-identity-file " + human.ShellQuote(cmp.Or(file, e.IdentityFile))
 	}
-	return flags + when(e.DecryptOnly, " --encryption-decrypt-only"), nil
+	return flags + human.When(e.DecryptOnly, " --encryption-decrypt-only"), nil
 }
 
 // Restored prints the summary of a restore, and the next steps if it is complete.

@@ -27,7 +27,7 @@ func (t statusTable) seeding(s *status.Seeding) {
 		copied += s.Copied[reason]
 		reasons = append(reasons, fmt.Sprintf("%s: %d", reason, s.Copied[reason]))
 	}
-	t.row("new replicas", "%d seeded, %d copied by Kafka%s", s.Seeded, copied, when(copied > 0, " ("+strings.Join(reasons, ", ")+")"))
+	t.row("new replicas", "%d seeded, %d copied by Kafka%s", s.Seeded, copied, human.When(copied > 0, " ("+strings.Join(reasons, ", ")+")"))
 	for _, c := range s.Copies[max(0, len(s.Copies)-shownCopies):] {
 		t.row("copied replica", "%s: %s", c.Partition, Printable(c.Detail))
 	}

@@ -37,7 +37,7 @@ func Segments(w io.Writer, list []admin.Segment) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	unverified := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Anomaly != "" })
 	compressed := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Stored > 0 && s.Stored < s.Size })
-	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\t"+when(compressed, "STORED\t")+"LOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(unverified, "\tUNVERIFIED BECAUSE"))
+	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\t"+human.When(compressed, "STORED\t")+"LOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+human.When(unverified, "\tUNVERIFIED BECAUSE"))
 	for _, s := range list {
 		end, stored := "-", "-"
 		if s.Stored > 0 {
@@ -46,9 +46,9 @@ func Segments(w io.Writer, list []admin.Segment) error {
 		if s.End != nil {
 			end = strconv.FormatUint(*s.End, 10)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), human.When(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
 			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until),
-			health.ReasonLabel(cmp.Or(s.Why, s.Kept)), when(unverified, "\t"+s.Anomaly))
+			health.ReasonLabel(cmp.Or(s.Why, s.Kept)), human.When(unverified, "\t"+s.Anomaly))
 	}
 	return table.Flush()
 }
@@ -63,17 +63,17 @@ UPLOAD LAG: sealed segments that are not uploaded yet.
 // printTopics prints a line for each topic. It has the size of the objects if any are compressed.
 func printTopics(w io.Writer, topics []status.Topic, compressed bool) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\t"+when(compressed, "STORED\t")+"UPLOAD LAG\tCACHED\tOLDEST LOCAL RECORD\tLOCAL RETENTION\tNOT TIERED BECAUSE")
+	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\t"+human.When(compressed, "STORED\t")+"UPLOAD LAG\tCACHED\tOLDEST LOCAL RECORD\tLOCAL RETENTION\tNOT TIERED BECAUSE")
 	for _, t := range topics {
 		var segments int64
 		for _, n := range t.Segments {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", Printable(t.Name), t.Partitions, segments,
-			human.Size(t.LocalLogBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
+			human.Size(t.LocalLogBytes), human.Size(t.RemoteBytes), human.When(compressed, human.Size(t.StoredBytes)+"\t"),
 			human.Size(t.LagBytes), human.Size(t.CachedBytes), human.Minute(t.OldestLocal), cmp.Or(t.Rule, "-"), health.ReasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+
-		when(compressed, "\nSTORED: the objects of all uploaded and remote segments, after compression."))
+		human.When(compressed, "\nSTORED: the objects of all uploaded and remote segments, after compression."))
 	return table.Flush()
 }

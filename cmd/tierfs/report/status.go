@@ -43,7 +43,7 @@ func Status(w io.Writer, s *status.Status) error {
 
 // data prints the rows about local and remote data.
 func (t statusTable) data(s *status.Status) {
-	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source),
+	t.row("mount", "%s%s, layout %s", s.Mountpoint, human.When(s.Source != s.Mountpoint, ", backing directory "+s.Source),
 		cmp.Or(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
 	t.lifecycle(s.Lifecycle)
@@ -53,14 +53,14 @@ func (t statusTable) data(s *status.Status) {
 	}
 	t.row("log size", "%s", logSize(s.LocalLogBytes, s.Bytes["remote"]))
 	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes+stored.RepeatedBytes > 0 {
-		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
+		t.row("in the store", "%s%s", storedText(stored.Bytes-stored.RepeatedBytes, stored.TailBytes, stored.RemovedBytes), human.When(len(s.Shared.Others) > 0, "; shared objects count in full"))
 	}
 	t.compression(s)
 	t.row("segments", "%s", counts(s.Segments, status.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
-			when(reason == status.ReasonActive, " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
+			human.When(reason == status.ReasonActive, " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
 	if s.Unverified > 0 {
 		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Unverified, "segment"))
@@ -76,7 +76,7 @@ func (t statusTable) data(s *status.Status) {
 // traffic prints the rows about uploads, reads and other store requests.
 func (t statusTable) traffic(s *status.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
-		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
+		human.When(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
 	if wait := health.DiskWait(s); wait != "" {
 		t.row("backlog", "%s", wait)
 	}
@@ -111,7 +111,7 @@ func (t statusTable) daemon(s *status.Status) {
 	if !s.Owner {
 		owner = because("not owned by this mount", s.OwnerWhy)
 	}
-	t.row("volume", "%s%s, %s", s.Volume, when(s.VolumeName != s.Volume, " ("+s.VolumeName+")"), owner)
+	t.row("volume", "%s%s, %s", s.Volume, human.When(s.VolumeName != s.Volume, " ("+s.VolumeName+")"), owner)
 	if s.Shared.Group != "" || s.Shared.Segments > 0 {
 		t.row("shared", "%s", sharedWith(&s.Shared))
 	}
@@ -159,7 +159,7 @@ func cacheUse(c status.Cache) string {
 	if c.ReadBytes > 0 {
 		text += fmt.Sprintf(", hit rate %s of %s read", human.Percent(float64(c.HitBytes), float64(c.ReadBytes)), human.Size(c.ReadBytes))
 	}
-	return text + when(c.Degraded, ", its disk is failing")
+	return text + human.When(c.Degraded, ", its disk is failing")
 }
 
 // uploadState returns the beginning of the uploads row if uploads are stalled or paused.
@@ -206,7 +206,7 @@ func counts(values map[string]int64, order []string) (text string) {
 		return slices.Contains(order, name)
 	})
 	for i, name := range slices.Concat(order, others) {
-		text += when(i > 0, ", ") + humanize.Comma(values[name]) + " " + name
+		text += human.When(i > 0, ", ") + humanize.Comma(values[name]) + " " + name
 	}
 	return text
 }
@@ -238,7 +238,7 @@ func sharedWith(s *status.Shared) string {
 func costText(c *status.Cost) string {
 	money := func(amount float64) string { return strings.TrimSpace(fmt.Sprintf("%.2f %s", amount, c.Currency)) }
 	return fmt.Sprintf("%s a month for storage%s, %s for today's requests; evicted data would cost %s a month on disk",
-		money(c.StorageMonth), when(c.HistoryMonth > 0, " ("+money(c.HistoryMonth)+" of it for the history)"), money(c.RequestsToday), money(c.DiskMonth))
+		money(c.StorageMonth), human.When(c.HistoryMonth > 0, " ("+money(c.HistoryMonth)+" of it for the history)"), money(c.RequestsToday), money(c.DiskMonth))
 }
 
 // silentText describes a silent volume in one line.
@@ -256,7 +256,7 @@ func silentText(v status.SilentVolume, advice human.Advice, now time.Time) strin
 		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `%s --earlier`", v.Name, duration(now.Sub(v.Since)), pins, gc)
 	}
 	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `%s`",
-		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"),
+		v.Name, human.When(v.Node != "", ", node "+v.Node), human.When(v.Clone, ", a clone"),
 		state, duration(now.Sub(v.Since)), pins, gc)
 }
 

@@ -54,7 +54,7 @@ func Topics(w io.Writer, location string, r *topicreport.Report) error {
 			return cmp.Compare(b.Kind.Severity(), a.Kind.Severity())
 		})
 		for _, f := range findings[:min(len(findings), maxTopicFindings)] {
-			which := when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")")
+			which := human.When(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")")
 			if t.Volume != "" {
 				which = " (volume " + t.Volume + ")"
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
@@ -22,7 +23,7 @@ func (r *Reporter) kafkaStatus() *status.KafkaConnection {
 	return &status.KafkaConnection{
 		BootstrapServers: r.src.Initial.Kafka.BootstrapServers, IntervalSeconds: r.src.Initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
-		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.src.Initial.Kafka.CommandConfig,
+		Error: human.ErrorText(s.Err), Cause: string(s.Cause), Since: s.Since, CommandConfig: r.src.Initial.Kafka.CommandConfig,
 		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed, OtherCluster: r.src.Kafka.OtherCluster(),
 	}
 }
@@ -45,7 +46,7 @@ func (r *Reporter) backupStatus() *status.Backup {
 	_, rates := r.throughput.under(r.src.Settings())
 	return &status.Backup{
 		State: state, IntervalSeconds: r.src.Initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
-		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
+		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: human.ErrorText(s.Err),
 		FailingSince: s.FailingSince, KeptUntil: s.KeptUntil, Throughput: rates,
 	}
 }

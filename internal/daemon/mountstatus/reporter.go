@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/linux/diskpacer"
 	"github.com/tierfs/tierfs/internal/linux/diskwatch"
 	"github.com/tierfs/tierfs/internal/recovery/replicaseed"
@@ -201,7 +202,7 @@ func (r *Reporter) addMount(s *status.Status) {
 
 	unreachable := r.src.Conn.Reachable()
 	s.Store = status.Store{
-		Backend: c.Store.Backend, Location: r.src.Conn.Location, Reachable: unreachable == nil, Error: message(unreachable),
+		Backend: c.Store.Backend, Location: r.src.Conn.Location, Reachable: unreachable == nil, Error: human.ErrorText(unreachable),
 	}
 }
 
@@ -224,11 +225,4 @@ func executable() string {
 		return err.Error()
 	}
 	return path
-}
-
-func message(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
 }
