@@ -28,7 +28,7 @@ func TestReference(t *testing.T) {
 	const begin, end = "<!-- begin generated -->\n", "<!-- end generated -->\n"
 	for name, want := range map[string]string{
 		"commands.md": commandsReference(),
-		"settings.md": settingsReference(),
+		"settings.md": settingsReference(t),
 		"metrics.md":  metricsReference(t),
 		"problems.md": problemsReference(),
 	} {
@@ -113,21 +113,48 @@ func flagRows(c *cobra.Command) (rows []flagRow) {
 	return rows
 }
 
-// settingsReference has a table for each section of the settings file.
-func settingsReference() string {
-	needs := map[config.Effect]string{config.AtOnce: "reload", config.AtUpgrade: "restart", config.AtMount: "mount"}
+// settingsReference lists the common settings, and then the others by section of the settings file.
+func settingsReference(t *testing.T) string {
+	t.Helper()
+	const header = "| Key | Default | Needs | Description |\n|---|---|---|---|\n"
+	common := []string{
+		"store.s3.endpoint", "store.s3.region", "store.s3.access_key", "store.s3.secret_key",
+		"store.gcs.credentials_file", "store.azure.account_key",
+		"retention.default_local_retention_age", "retention.default_local_retention_size",
+		"backup.enabled", "backup.keep_deleted", "backup.history",
+		"kafka.bootstrap_servers", "kafka.command_config",
+		"store.compression", "encryption.identity_file", "encryption.recipients",
+		"cache.size", "upload.bandwidth", "fetch.bandwidth", "admin.listen",
+	}
+
 	var b strings.Builder
-	section := ""
-	for _, k := range config.Keys() {
-		dot := strings.LastIndexByte(k.Path, '.')
-		if k.Path[:dot] != section {
-			section = k.Path[:dot]
-			fmt.Fprintf(&b, "\n### [%s]\n\n| Key | Default | Needs | Description |\n|---|---|---|---|\n", section)
+	b.WriteString("## Common settings\n\n" + header)
+	others := config.Keys()
+	for _, path := range common {
+		i := slices.IndexFunc(others, func(k config.Key) bool { return k.Path == path })
+		if i < 0 {
+			t.Fatalf("the common setting %s does not exist", path)
 		}
-		value := human.When(k.Default != "", "`"+k.Default+"`")
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Path[dot+1:], value, needs[config.EffectOf(k.Path)], markdown(k.Help))
+		b.WriteString(settingRow(others[i]))
+		others = slices.Delete(others, i, i+1)
+	}
+
+	b.WriteString("\n## Other settings\n")
+	section := ""
+	for _, k := range others {
+		if next := k.Path[:strings.LastIndexByte(k.Path, '.')]; next != section {
+			section = next
+			fmt.Fprintf(&b, "\n### [%s]\n\n%s", section, header)
+		}
+		b.WriteString(settingRow(k))
 	}
 	return b.String()
+}
+
+func settingRow(k config.Key) string {
+	needs := map[config.Effect]string{config.AtOnce: "reload", config.AtUpgrade: "restart", config.AtMount: "mount"}
+	value := human.When(k.Default != "", "`"+k.Default+"`")
+	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", k.Path, value, needs[config.EffectOf(k.Path)], markdown(k.Help))
 }
 
 // collectorList is a registry that only lists its collectors.
