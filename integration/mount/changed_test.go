@@ -137,7 +137,7 @@ func TestKeepLocalGivesUpTheObject(t *testing.T) {
 	p.Stop()
 
 	config := "--config=" + p.Daemon.Config()
-	wantExit(p, 1, "troubleshoot.md#damaged-segments", "check", config)
+	wantExit(p, 1, "repair.md#damaged-segments", "check", config)
 	wantExit(p, 2, "--repair", "check", config, "--keep-local", name)
 	wantExit(p, 1, "is not a segment", "check", config, "--repair", "--keep-local", "../"+name)
 	wantExit(p, 1, "is not a local segment", "check", config, "--repair", "--keep-local", intact)

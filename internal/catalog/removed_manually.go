@@ -131,5 +131,5 @@ func (r *Reader) ReportManualRemoval() {
 		return
 	}
 	r.add(RemovedFiles, from, r.Start-1, "offsets %d to %d are not restored: the log had them when some of its files were removed, "+
-		"and a broker has run without them since. Within backup.history, an attach with --at and a time before the removal recovers them (docs/recover.md#removed-files)", from, r.Start-1)
+		"and a broker has run without them since. Within backup.history, an attach with --at and a time before the removal recovers them (docs/repair.md#removed-files)", from, r.Start-1)
 }

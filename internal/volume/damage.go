@@ -317,6 +317,6 @@ func (ns *Namespace) beforeSegmentRemoval(d Dir, name string) {
 	}
 	if ns.damage.Has(last.file) { // the end of the damage must not look like a repair
 		ns.log.Error("the broker cuts its log at a damaged segment; unless another replica has the later records, "+
-			"only the backup keeps them (docs/recover.md#removed-files)", "partition", p.Path(), "removed", name, alert.Event())
+			"only the backup keeps them (docs/repair.md#removed-files)", "partition", p.Path(), "removed", name, alert.Event())
 	}
 }

@@ -117,7 +117,7 @@ func (dt *deletedTopics) resumeRemoved() {
 	// Beside a running broker, the problem removed-files lasts only seconds.
 	if len(resumed) > 0 {
 		dt.log.Warn("the broker serves partitions from which files were removed; if records are missing, "+
-			"attach a copy within backup.history (docs/recover.md#removed-files)",
+			"attach a copy within backup.history (docs/repair.md#removed-files)",
 			"partition", resumed[0].Path(), "partitions", len(resumed), alert.Event())
 	}
 }

@@ -51,7 +51,7 @@ func segmentsDamaged(m mount) finding {
 	return finding{
 		problem: fmt.Sprintf("the disk %s %s of %s; the store has the original records",
 			what, count(total, "segment", "segments"), abbreviateNames(partitions)),
-		fix:    strings.Join(fixes, "; ") + ". See docs/troubleshoot.md#damaged-segments",
+		fix:    strings.Join(fixes, "; ") + ". See docs/repair.md#damaged-segments",
 		detail: "the first is " + m.Damaged[0].Partition + "/" + m.Damaged[0].First,
 	}
 }

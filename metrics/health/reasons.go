@@ -87,11 +87,11 @@ func ExplainReason(reason string) string {
 		status.ReasonMarkerPath:     "A directory has the name of the segment's marker file. Remove that directory.",
 		status.ReasonUnverified:     "The segment fails verification. Run `tierfs check --deep`.",
 		status.ReasonStartFile:      "The segment's index is missing or damaged. Run `tierfs check --deep`.",
-		status.ReasonDamaged:        "The segment differs from its object, and `tierfs evict` repairs it. See docs/troubleshoot.md#damaged-segments.",
+		status.ReasonDamaged:        "The segment differs from its object, and `tierfs evict` repairs it. See docs/repair.md#damaged-segments.",
 		status.ReasonBrokerMustStop: "The broker has loaded the segment with the wrong size, or not at all. Stop the broker, run `tierfs evict`, and start the broker.",
 		status.ReasonInWAL:          "Iggy's write-ahead log links the segment, so it may have uncommitted messages. The next checkpoint of the log ends that.",
-		status.ReasonDisputed:       "The broker may have made the change, so the file and its object both stay until you choose. See docs/troubleshoot.md#disputed-segments.",
-		status.ReasonRemovedAtEnd:   "The oldest or the newest segments were removed, perhaps on purpose. See docs/troubleshoot.md#removed-segments.",
+		status.ReasonDisputed:       "The broker may have made the change, so the file and its object both stay until you choose. See docs/repair.md#disputed-segments.",
+		status.ReasonRemovedAtEnd:   "The oldest or the newest segments were removed, perhaps on purpose. See docs/repair.md#removed-segments.",
 		status.ReasonQuarantine:     "tierfs cannot locate the segment's data. Run `tierfs check`.",
 	}[layout.Reason(reason)]
 	return cmp.Or(text, "See `tierfs status` and the daemon's log.")

@@ -43,7 +43,7 @@ func (r *round) reportDamage() {
 		alert.Clear(r.opt.Log, condition)
 	} else if !slices.Equal(names, r.damaged) {
 		r.opt.Log.Error("segments have lost records on the disk and have no good upload; the backup keeps what it had stored of them, "+
-			"see docs/reference/backup.md#damaged-segments", "partitions", fmt.Sprint(names[:min(len(names), 10)]), "count", len(names), alert.Ongoing(condition))
+			"see docs/repair.md#damage-before-the-upload", "partitions", fmt.Sprint(names[:min(len(names), 10)]), "count", len(names), alert.Ongoing(condition))
 	}
 	r.damaged = names
 }

@@ -174,7 +174,7 @@ func (r *round) compare(ctx context.Context, rep *replica) {
 		rep.verified = 0
 	case rep.durable:
 		r.opt.Log.Error("a segment has other records than the broker had committed; the backup keeps the original ones, "+
-			"see docs/reference/backup.md#damaged-segments", "partition", rep.Name, alert.Event())
+			"see docs/repair.md#damage-before-the-upload", "partition", rep.Name, alert.Event())
 		rep.damagedBelow = end
 	default:
 		r.opt.Log.Info("a log differs from its stored tail, which is uploaded again", "partition", rep.Name)

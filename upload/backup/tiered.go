@@ -67,7 +67,7 @@ func (t *Tiered) Identity() (Identity, error) {
 	case len(t.Volume.Table.Partitions()) == 0:
 		return Identity{}, ErrNotReady
 	case errors.Is(meta.Damage, fs.ErrNotExist):
-		return Identity{}, fmt.Errorf("%s is missing, and Kafka will not start without it; stop the broker, and see docs/recover.md#removed-files", bucket.MetaFile)
+		return Identity{}, fmt.Errorf("%s is missing, and Kafka will not start without it; stop the broker, and see docs/repair.md#removed-files", bucket.MetaFile)
 	case meta.Damage != nil:
 		return Identity{}, meta.Damage
 	}

@@ -13,7 +13,7 @@ import (
 // damageRemedy is the advice for a local segment that differs from its object.
 const damageRemedy = "the object in the store has the original content, and `tierfs evict` on the mount puts it back; " +
 	"if that refuses, choose a side with `tierfs check --repair --keep-object FILE --from STORE DIR` or --keep-local; " +
-	"see docs/troubleshoot.md#damaged-segments"
+	"see docs/repair.md#damaged-segments"
 
 // checkUploaded compares a local segment with its marker, without reading the segment.
 func (l *dirScan) checkUploaded(fd int, name, at string, rec marker.Marker) {
@@ -36,6 +36,6 @@ func (l *dirScan) checkMissing(fd int, name string) {
 	if backing.ReadDamage(fd, name).IsRemoval() {
 		l.found(Hole, path.Join(l.path, name), "was removed, and not by the broker",
 			"the store has its object, and `tierfs check --repair --keep-object FILE --from STORE DIR` puts it back after an unmount; "+
-				"see docs/troubleshoot.md#removed-segments")
+				"see docs/repair.md#removed-segments")
 	}
 }

@@ -121,7 +121,7 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 			continue
 		}
 		l.found(Hole, path.Join(at, segment.FormatBaseOffset(start)+bucket.IndexSuffix), "is an index file whose segment is missing",
-			"restore the .log or .remote file from a backup, or see docs/recover.md#removed-files; until then, or until the "+
+			"restore the .log or .remote file from a backup, or see docs/repair.md#removed-files; until then, or until the "+
 				"index is deleted too, no object of the partition is deleted from the store")
 	}
 	return l, nil

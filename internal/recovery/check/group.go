@@ -76,7 +76,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	Misplaced:        {"are broker log directories inside the backing directory, and are not tiered", "mount each log directory separately"},
 	SetAside:         {"were set aside at a mount, because their segments also existed as local files", "a backup may have been restored over the directory; check which copy is correct"},
 	DuplicateSegment: {"mark segments as evicted that also exist locally", "a backup may have been restored over the directory; check which copy is correct, and move the other one elsewhere"},
-	Hole:             {"are index files whose segments are missing", "the segments may have been deleted by hand; restore them from a backup, or see docs/recover.md#removed-files"},
+	Hole:             {"are index files whose segments are missing", "the segments may have been deleted by hand; restore them from a backup, or see docs/repair.md#removed-files"},
 	Changing:         {"disappeared during the check", "run the check again"},
 	BadMarker:        {"are damaged markers, and reads of their segments fail", "check the disk for errors, and restore the files from a backup"},
 	BadUploaded:      {"are damaged markers of local segments", "check the disk for errors, and delete the markers: tierfs uploads the segments again"},

@@ -74,7 +74,7 @@ func countsAsRemoved(root int, at string) bool {
 
 // MissingRemedy is the advice for the result of [LastRemovals.Missing].
 const MissingRemedy = "unless other brokers have in-sync replicas, keep the broker stopped, unmount, " +
-	"and run `tierfs restore --older --from STORE DIR` (docs/recover.md#removed-files); if the cluster's " +
+	"and run `tierfs restore --older --from STORE DIR` (docs/repair.md#removed-files); if the cluster's " +
 	"metadata is lost too, start a new cluster and run `tierfs attach --from STORE --bootstrap-server NEW_HOST:PORT` " +
 	"instead (docs/recover.md#a-lost-cluster)"
 

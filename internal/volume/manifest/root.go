@@ -119,6 +119,6 @@ func (b *Builder) reportMeta(id Identity, hasLogs bool) {
 		alert.Clear(b.opt.Log, bucket.MetaFile)
 		return
 	}
-	b.opt.Log.Warn("meta.properties is missing or damaged, and Kafka will not start without it; see docs/recover.md#removed-files",
+	b.opt.Log.Warn("meta.properties is missing or damaged, and Kafka will not start without it; see docs/repair.md#removed-files",
 		"content", string(id.Content), "err", id.Damage, alert.Ongoing(bucket.MetaFile))
 }

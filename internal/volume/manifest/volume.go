@@ -81,7 +81,7 @@ func (b *Builder) addPartitions(m *bucket.VolumeManifest, partitions []func() Sn
 	if failure == nil {
 		alert.Clear(b.opt.Log, filesAlert)
 	} else if changed {
-		b.opt.Log.Warn("cannot read a file of a partition, or it is damaged; see docs/recover.md#removed-files",
+		b.opt.Log.Warn("cannot read a file of a partition, or it is damaged; see docs/repair.md#removed-files",
 			"partition", faulty[0], "partitions", len(faulty), "err", failure, alert.Ongoing(filesAlert))
 	}
 }
