@@ -14,6 +14,8 @@ GOFLAGS_BUILD := -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 SUITES := system,ci,nightly
 
 KAFKA_LIBS := build/kafka/libs
+# `make test-kafka JDK=DIR` runs the classes on any JDK that a broker supports, and the oldest is 17.
+JAVAC_FLAGS := --release 17
 DRIVER_SRC := $(wildcard integration/internal/kafkaserver/driver/*.java)
 VERSITYGW := internal/objstore/s3/s3test/versitygw
 # The linter is a module of its own, so that its dependencies are not those of tierfs.
@@ -82,7 +84,7 @@ build/kerberos.stamp: scripts/packages.sh | build/packages.stamp
 
 build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	@rm -rf build/kafka/classes
-	javac -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/kafka/classes $(DRIVER_SRC)
+	javac $(JAVAC_FLAGS) -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/kafka/classes $(DRIVER_SRC)
 	jar --create --file build/kafka/driver.new -C build/kafka/classes .
 	mv build/kafka/driver.new build/kafka/driver.jar
 	@touch $@
@@ -110,7 +112,7 @@ build/clients.stamp: scripts/clients.sh | build/packages.stamp
 	@touch $@
 
 build/clients/classes.stamp: $(wildcard integration/internal/clients/*.java) build/clients.stamp build/kafka/libs.stamp
-	javac -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $(filter %.java,$^)
+	javac $(JAVAC_FLAGS) -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $(filter %.java,$^)
 	@touch $@
 
 lint: build/packages.stamp lint-clients
@@ -192,7 +194,7 @@ test-cloud: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/cloud "$${STORE-}"
 
 # The tests that docs/internals/kafka-assumptions.md names, on the JDK in the directory JDK, or else
-# on the one in PATH. The set-up does not use JDK, so its classes still run on the default one.
+# on the one in PATH. The set-up always uses the one in PATH.
 .PHONY: test-kafka
 KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupLosesOneDelivery|TestStoreOutage
 JDK_BIN = $(if $(JDK),$(shell realpath -m -- '$(JDK)')/bin/)

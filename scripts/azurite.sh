@@ -2,7 +2,7 @@
 # azurite.sh DIR: installs azurite, an emulator of Azure Blob Storage, into DIR/node_modules. It runs
 # azurite only to check that the program starts.
 set -euo pipefail
-version=3.37.0
+version=3.38.0
 dir=$1
 
 rm -rf "$dir"

@@ -4,16 +4,18 @@
 set -euo pipefail
 python=(
   confluent-kafka==2.16.2 kafka-python==3.0.13
-  crc32c==2.7.1 # without it, kafka-python computes CRCs in Python
+  crc32c==2.9.post0 # without it, kafka-python computes CRCs in Python
   # The serializers of confluent-kafka need these, and grpcio-tools has protoc.
-  anyio==4.17.0 attrs==26.1.0 authlib==1.10.0 cachetools==8.0.5 certifi==2026.10.19.post1 cffi==2.1.1 cryptography==51.0.1
-  fastavro==1.14.0 googleapis-common-protos==1.76.0 grpcio-tools==1.86.1 h11==0.16.0 httpcore2==2.18.4 httpx2==2.18.4
-  idna==3.22 joserfc==1.8.0 jsonschema==4.26.0 jsonschema-specifications==2025.9.1 protobuf==7.37.1 pycparser==3.12
-  referencing==0.37.0 rpds-py==2026.9.1 truststore==0.10.5
-  orjson==3.8.3 # without it, confluent-kafka parses JSON more slowly
-  ruff==0.17.8 mypy==1.18.2 mypy-extensions==1.1.0 pathspec==0.12.1 typing-extensions==4.16.0
+  anyio==4.17.0 attrs==26.2.0 authlib==1.10.0 cachetools==8.0.5 certifi==2026.10.19.post1 cffi==2.1.1 cryptography==51.0.1
+  fastavro==1.16.0 googleapis-common-protos==1.76.1 grpcio-tools==1.86.1 h11==0.16.0 httpcore2==2.19.0 httpx2==2.19.0
+  idna==3.22 joserfc==1.8.0 jsonschema==4.26.0 jsonschema-specifications==2025.9.1 protobuf==7.37.1 pycparser==3.13
+  referencing==0.37.0 rpds-py==2026.12.2 truststore==0.10.5
+  # Without orjson, confluent-kafka parses JSON more slowly. It has no build for Python 3.15, so
+  # .python-version names 3.14.
+  orjson==3.13.0
+  ruff==0.17.9 mypy==2.5.0 ast-serialize==0.13.1 librt==0.17.0 mypy-extensions==1.2.0 pathspec==1.1.1 typing-extensions==4.16.0
 )
-node=(kafkajs@2.2.4 typescript@5.9.3 @types/node@18.19.130 undici-types@5.26.5)
+node=(kafkajs@2.2.4 typescript@7.1.2 @types/node@26.6.13 undici-types@8.9.0)
 dir=$1
 
 rm -rf "$dir"

@@ -36,7 +36,7 @@ images() { # builds tierfs, and stand-ins for the images of Kafka and of the S3 
   java=$(dirname "$(dirname "$(realpath "$(command -v java)")")") kafka=$(realpath build/kafka)
   copy "$root/kafka" /usr/bin/{bash,env} "$java"/lib/{libjava,libzip,server/libjvm}.so
   # The class archive needs the jars at their original paths.
-  (cd / && cp -a --parents "$java"/{bin,lib,conf} /etc/java-*-openjdk "$kafka"/{libs,driver.jar,classes*} "$root/kafka")
+  (cd / && cp -a --parents "$java"/{bin,lib,conf} "$kafka"/{libs,driver.jar,classes*} "$root/kafka")
   install -m 755 integration/kubernetes/testdata/kafka.sh integration/internal/kafkaserver/log4j2.xml "$root/kafka"
   "$node" image apache/kafka:4.4.0 "{\"User\": \"1000:1000\", \"Cmd\": [\"/kafka.sh\"],
     \"Env\": [\"PATH=$java/bin:/usr/bin\", \"JARS=$kafka\", \"LD_LIBRARY_PATH=$java/lib\"],
@@ -44,7 +44,7 @@ images() { # builds tierfs, and stand-ins for the images of Kafka and of the S3 
   copy "$root/s3" /usr/bin/bash
   cp build/versitygw "$root/s3"
   # shellcheck disable=SC2016 # the container expands the arguments
-  "$node" image versity/versitygw:v1.8.0 '{"Entrypoint": ["/usr/bin/bash", "-c",
+  "$node" image versity/versitygw:v1.12.0 '{"Entrypoint": ["/usr/bin/bash", "-c",
     "exec /versitygw $4 $2 us-east-1 $ROOT_ACCESS_KEY_ID $ROOT_SECRET_ACCESS_KEY", "s3"]}' "$root/s3"
   rm -rf "$root"
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # packages.sh [java|bench|browser|kerberos|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
-# the tests need. With java it installs only enough to run Kafka. The other groups add the packages
-# for `make bench`, `make status-page`, `make test-all`, `make test-kernels`, `make test-kubernetes`
-# and `make test-packages`.
+# the tests need, and checks the toolchains, which Debian 12 has only in older versions. With java it
+# checks only those that run Kafka. The other groups add the packages for `make bench`,
+# `make status-page`, `make test-all`, `make test-kernels`, `make test-kubernetes` and `make test-packages`.
 set -euo pipefail
 group=${1:-tests}
 
@@ -13,10 +13,24 @@ need() { # need COMMAND PACKAGE...: installs the packages if the command is miss
   commands+=("$command")
   command -v "$command" >/dev/null 2>&1 || missing+=("$@")
 }
-need javac openjdk-17-jdk-headless
-need java openjdk-17-jdk-headless
-need mvn maven
+
+# require COMMAND VERSION ends the script unless the command has at least that version.
+require() {
+  local found
+  found=$("$1" --version | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || found=
+  if [ -n "$found" ] && printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet; then return; fi
+
+  echo "$1 $2 is required, but PATH has ${found:-none}; install it, and run make again" >&2
+  exit 1
+}
+
+require javac 25
+require java 25
+require mvn 3.10
 if [ "$group" != java ]; then
+  require node 26
+  require python3 "$(<"$(dirname "$0")/../.python-version")"
+
   need gcc gcc libc6-dev # the race detector links with cgo
   need fio fio
   need rsync rsync
@@ -31,10 +45,7 @@ if [ "$group" != java ]; then
   need zstd zstd
   need jq jq # the manual restores deleted keys with it
   need systemd-analyze systemd
-  need node nodejs
-  need npm npm
   need kcat kcat
-  need pip3 python3-pip # downloads DuckDB and the Python clients
   need chromium-headless-shell chromium-headless-shell # for the tests of the web page
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 fi

@@ -37,12 +37,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container: # as in suite.yml
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /dev:/dev --volume /mnt:/scratch
     env:
       TMPDIR: /scratch
     steps:
       - uses: actions/checkout@v4.2.2
+      - uses: ./.github/actions/toolchains
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make build/kafka/classes.stamp # downloads Kafka before the secrets are in the environment
 

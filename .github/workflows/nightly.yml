@@ -17,7 +17,7 @@ jobs:
       - uses: actions/checkout@v4.2.2
       - uses: actions/setup-go@v5.5.0
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - id: list
         shell: bash # with pipefail
@@ -57,7 +57,7 @@ jobs:
       - uses: actions/checkout@v4.2.2
       - uses: actions/setup-go@v5.5.0
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # as in release.yml, because the standard library is checked too
           cache: false
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

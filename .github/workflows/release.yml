@@ -27,7 +27,7 @@ jobs:
       - uses: actions/checkout@v4.2.2
       - uses: actions/setup-go@v5.5.0
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # the Go that govulncheck has checked
           cache: false
       - run: make publish

@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 360
     # The tests install Debian packages, mount file systems and attach loop devices as root.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /dev:/dev --volume /mnt:/scratch
     env:
       TMPDIR: /scratch # a real disk, not the container's overlay file system
@@ -31,9 +31,6 @@ jobs:
       - uses: actions/checkout@v4.2.2
         with:
           fetch-depth: 0 # the compatibility tests build the released commits
-      - uses: mamba-org/setup-micromamba@v2.0.5
-        if: inputs.target == 'test-stores'
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchains
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make "$TARGET"

@@ -2,7 +2,7 @@
 # the host's loopback address. KAFKA_DATA is a host directory that belongs to Kafka's user, 1000.
 services:
   s3:
-    image: versity/versitygw:v1.8.0
+    image: versity/versitygw:v1.12.0
     command: [--port, "127.0.0.1:7070", posix, /data]
     environment: {ROOT_ACCESS_KEY_ID: example, ROOT_SECRET_ACCESS_KEY: example-secret}
     network_mode: host

@@ -1,6 +1,6 @@
 module github.com/tierfs/tierfs/internal/tools/lint
 
-go 1.26.0
+go 1.27.0
 
 require (
 	golang.org/x/tools v0.54.0
@@ -9,7 +9,7 @@ require (
 
 require (
 	github.com/BurntSushi/toml v1.6.0 // indirect
-	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
+	golang.org/x/exp/typeparams v0.0.0-20261113113407-e3970619a1a4 // indirect
 	golang.org/x/mod v0.44.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 )
