@@ -88,8 +88,7 @@ func errnoOf(err error) unix.Errno {
 			return s.errno
 		}
 	}
-	var errno unix.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		switch {
 		case errno == unix.ENOSYS: // ENOSYS would make the kernel stop sending this operation
 			return unix.EOPNOTSUPP

@@ -209,8 +209,8 @@ func (p *partition) remove() error {
 // placed locates the directory after an operation with an unknown outcome.
 func (p *partition) placed() (there bool) {
 	for _, dir := range p.v.ledger.withPrefix(p.topic + "-0") {
-		if strings.HasSuffix(dir, "/") {
-			p.dir = strings.TrimSuffix(dir, "/")
+		if before, ok := strings.CutSuffix(dir, "/"); ok {
+			p.dir = before
 			return true
 		}
 	}

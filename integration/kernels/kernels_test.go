@@ -116,7 +116,7 @@ func copyLibraries(t *testing.T, root string) {
 	check(t, err)
 	for _, program := range programs {
 		out, _ := exec.Command("ldd", program).Output() // it fails for a program without any
-		for _, word := range strings.Fields(string(out)) {
+		for word := range strings.FieldsSeq(string(out)) {
 			if !filepath.IsAbs(word) || strings.HasSuffix(word, ":") {
 				continue
 			}

@@ -24,7 +24,7 @@ func TestMisspelledVariablesAreRefused(t *testing.T) {
 // Kubernetes gives each pod these variables for a Service with a name such as tierfs-kafka.
 func TestVariablesOfServicesAreIgnored(t *testing.T) {
 	for _, service := range []string{"KAFKA", "KAFKA_KAFKA_BOOTSTRAP", "BACKUP", "ENCRYPTION"} {
-		for _, suffix := range strings.Fields(`SERVICE_HOST SERVICE_PORT SERVICE_PORT_TCP_CLIENTS PORT PORT_9092_TCP
+		for suffix := range strings.FieldsSeq(`SERVICE_HOST SERVICE_PORT SERVICE_PORT_TCP_CLIENTS PORT PORT_9092_TCP
 			PORT_9092_TCP_PROTO PORT_9092_TCP_PORT PORT_9092_TCP_ADDR`) {
 			c, err := Load(Input{Env: []string{"TIERFS_" + service + "_" + suffix + "=x"}})
 			if err != nil || len(c.Warnings()) > 0 {

@@ -27,8 +27,7 @@ func TestWrong(t *testing.T) {
 			if err == nil {
 				err = c.Validate()
 			}
-			var e *Error
-			if !errors.As(err, &e) {
+			if _, ok := errors.AsType[*Error](err); !ok {
 				t.Fatalf("got %v, want an *Error", err)
 			}
 			if got := strings.ReplaceAll(err.Error(), in.File, "FILE"); got != tc.want {

@@ -142,7 +142,7 @@ func (c *Call) finish(response string) {
 	status, rest, _ := strings.Cut(response, " ")
 	if status == "ok" {
 		c.reply = Reply{}
-		for _, word := range strings.Fields(rest) {
+		for word := range strings.FieldsSeq(rest) {
 			key, value, _ := strings.Cut(word, "=")
 			c.reply[key] = value
 		}

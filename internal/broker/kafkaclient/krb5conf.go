@@ -126,7 +126,7 @@ func (c *krb5Conf) set(blocks []string, name, value string) {
 		name = strings.ToLower(name)
 		c.realms[name] = cmp.Or(c.realms[name], value)
 	case len(blocks) == 2 && blocks[0] == "realms" && name == "kdc":
-		for _, address := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
+		for address := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
 			if _, _, err := net.SplitHostPort(address); err != nil {
 				address = net.JoinHostPort(strings.Trim(address, "[]"), "88")
 			}

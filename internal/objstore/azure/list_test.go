@@ -22,8 +22,8 @@ func listing(next string, keys ...string) http.HandlerFunc {
 		var b strings.Builder
 		for _, k := range keys {
 			kind := ""
-			if strings.HasSuffix(k, "/") {
-				k, kind = strings.TrimSuffix(k, "/"), "directory"
+			if before, ok := strings.CutSuffix(k, "/"); ok {
+				k, kind = before, "directory"
 			}
 			fmt.Fprintf(&b, "<Blob><Name>%s</Name><Properties><Content-Length>1</Content-Length><ResourceType>%s</ResourceType></Properties></Blob>", k, kind)
 		}

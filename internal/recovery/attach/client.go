@@ -157,7 +157,7 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 			one.ReplicaAssignment = append(one.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p.Number, Replicas: p.Replicas})
 		}
 		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(t.Configs[key])})
+			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(t.Configs[key])})
 		}
 		req.Topics = append(req.Topics, one)
 	}

@@ -14,9 +14,9 @@ import (
 func fill(v reflect.Value, random *rand.Rand) {
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			if v.Field(i).CanSet() {
-				fill(v.Field(i), random)
+		for _, field := range v.Fields() {
+			if field.CanSet() {
+				fill(field, random)
 			}
 		}
 	case reflect.Pointer:

@@ -167,8 +167,8 @@ func measure(v reflect.Value) (items, size int64) {
 		}
 		return measure(v.Elem())
 	case reflect.Struct:
-		for i := range v.NumField() {
-			add(v.Field(i))
+		for _, field := range v.Fields() {
+			add(field)
 		}
 		return items, size
 	case reflect.String:

@@ -71,8 +71,7 @@ func TestProcess(t *testing.T) {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), "CHILD_TEST_PARENT=1")
 		output, err := cmd.Output()
-		var exit *exec.ExitError
-		if !errors.As(err, &exit) {
+		if _, ok := errors.AsType[*exec.ExitError](err); !ok {
 			t.Fatalf("the parent was not killed: %v", err)
 		}
 		pid, err := strconv.Atoi(strings.TrimSpace(string(output)))
