@@ -3,13 +3,12 @@ package keystore
 import (
 	"testing"
 
-	"filippo.io/age"
-
+	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/testutil/texttest"
 )
 
 func TestIdentityAsSaved(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+	id, err := codec.NewIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func must(t testing.TB, err error) {
 }
 
 func newIdentity(t testing.TB) *age.X25519Identity {
-	id, err := age.GenerateX25519Identity()
+	id, err := codec.NewIdentity()
 	must(t, err)
 	return id
 }

@@ -141,7 +141,7 @@ func parseIdentities(file []byte) (identities, error) {
 // NewIdentityFile durably writes a new identity to a file that only its owner can read, and returns
 // the recipient. It fails with fs.ErrExist if the file exists.
 func NewIdentityFile(path string) (recipient string, err error) {
-	id, err := age.GenerateX25519Identity()
+	id, err := codec.NewIdentity()
 	if err != nil {
 		return "", err
 	}

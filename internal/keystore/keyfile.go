@@ -145,7 +145,7 @@ func (f *keyFile) seal() ([]byte, error) {
 	}
 	var recipients []age.Recipient
 	for _, name := range f.recipients {
-		r, err := age.ParseX25519Recipient(name)
+		r, err := codec.ParseRecipient(name)
 		if err != nil {
 			return nil, err
 		}

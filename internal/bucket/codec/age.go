@@ -115,7 +115,7 @@ func (n *namedIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 		return nil, errors.New("the header does not name its key")
 	}
 	name := stanzas[1].Args[0]
-	if _, err := age.ParseX25519Recipient(name); err != nil { // the checksum tells damage from a missing key
+	if _, err := ParseRecipient(name); err != nil { // the checksum tells damage from a missing key
 		return nil, errors.New("the name of the key is invalid")
 	}
 	key, err := n.lookup(name)
@@ -176,6 +176,6 @@ func (p payload) decoder(size int64) Decoder {
 
 // IsRecipient reports whether s is an age X25519 recipient in its canonical form.
 func IsRecipient(s string) bool {
-	r, err := age.ParseX25519Recipient(s)
+	r, err := ParseRecipient(s)
 	return err == nil && r.String() == s
 }

@@ -27,9 +27,21 @@ type Key struct {
 	DigestKey [32]byte
 }
 
+// NewIdentity generates an age identity of the kind that the stored formats have.
+func NewIdentity() (*age.X25519Identity, error) {
+	//lint:ignore SA1019 an object's header has a fixed size, which a post-quantum stanza exceeds
+	return age.GenerateX25519Identity()
+}
+
+// ParseRecipient parses the public half of such an identity.
+func ParseRecipient(s string) (*age.X25519Recipient, error) {
+	//lint:ignore SA1019 stored objects and key files name X25519 recipients
+	return age.ParseX25519Recipient(s)
+}
+
 // NewKey generates a key.
 func NewKey() (*Key, error) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := NewIdentity()
 	if err != nil {
 		return nil, fmt.Errorf("generate a key: %w", err)
 	}
