@@ -43,7 +43,6 @@ func awsConfig(ctx context.Context, cfg location.S3, pool *http.Transport) (aws.
 		keys := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
 		return aws.Config{Region: cfg.Region, Credentials: keys}, &transport.Renewable{}, nil
 	}
-	renewal := newRenewal()
 	httpClient := awshttp.NewBuildableClient().WithTimeout(cfg.CredentialsTimeout)
 	opts := []func(*config.LoadOptions) error{
 		config.WithRegion(cfg.Region),
@@ -52,7 +51,6 @@ func awsConfig(ctx context.Context, cfg location.S3, pool *http.Transport) (aws.
 			t.Proxy = transport.BypassLocalServices(pool.Proxy)
 			t.TLSClientConfig.RootCAs = pool.TLSClientConfig.RootCAs
 		})),
-		config.WithCredentialsCacheOptions(renewal.configure),
 	}
 	if cfg.AccessKey != "" {
 		static := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
@@ -69,10 +67,10 @@ func awsConfig(ctx context.Context, cfg location.S3, pool *http.Transport) (aws.
 		return aws.Config{}, nil, fmt.Errorf("settings of the AWS SDK: %w", err)
 	}
 
-	c := &chain{opts: opts, provider: base.Credentials, renewal: renewal}
+	c := &chain{opts: opts, provider: base.Credentials, renewal: newRenewal()}
 	if cfg.RoleARN != "" {
 		base.Credentials = aws.CredentialsProviderFunc(c.own)
-		c.role = aws.NewCredentialsCache(assumeRole(cfg, base), renewal.configure)
+		c.role = aws.NewCredentialsCache(assumeRole(cfg, base))
 	}
 	if cfg.AccessKey == "" || c.role != nil {
 		c.renewable.Invalidate = c.forget
@@ -211,11 +209,14 @@ func (c *chain) own(ctx context.Context) (aws.Credentials, error) {
 
 // Retrieve implements aws.CredentialsProvider.
 func (c *chain) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	retrieve := c.own
+	c.mu.Lock()
+	source, retrieve := c.provider, c.own
+	c.mu.Unlock()
 	if c.role != nil {
-		retrieve = c.assumed
+		source, retrieve = c.role, c.assumed
 	}
-	found, err := c.renewal.get(ctx, retrieve)
+
+	found, err := c.renewal.get(ctx, source, retrieve)
 	if err != nil {
 		return found, err
 	}

@@ -21,23 +21,22 @@ const (
 	expiryMargin = 10 * time.Second
 )
 
-// renewal renews credentials in the background while the current ones are valid. The SDK's cache only
-// moves their expiry forward, so all requests would wait for a provider that hangs, or fail with it.
+// renewal renews credentials in the background while the current ones are valid. With the SDK's cache
+// alone, requests would wait for a provider that hangs.
 type renewal struct {
 	*transport.TokenCache[aws.Credentials]
-	ahead time.Duration // how much too early the SDK reports an expiry
+	ahead time.Duration // how long before their expiry credentials are renewed
 }
 
 func newRenewal() *renewal {
 	return &renewal{transport.NewTokenCache[aws.Credentials](renewalBackoff, nil), minRenewAhead + rand.N(minRenewAhead)}
 }
 
-// configure must be applied to each cache that get retrieves from.
-func (r *renewal) configure(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = r.ahead }
-
-// get waits for retrieve only if there are no valid credentials.
-func (r *renewal) get(ctx context.Context, retrieve aws.CredentialsProviderFunc) (aws.Credentials, error) {
+// get waits for retrieve only if there are no valid credentials. source is the SDK's provider that
+// retrieve asks.
+func (r *renewal) get(ctx context.Context, source aws.CredentialsProvider, retrieve aws.CredentialsProviderFunc) (aws.Credentials, error) {
 	found, err := r.Get(ctx, func(ctx context.Context) (transport.Token[aws.Credentials], error) {
+		bypassCache(source)
 		found, err := retrieve(ctx)
 		return r.tokenOf(found), err
 	})
@@ -50,18 +49,26 @@ func (r *renewal) get(ctx context.Context, retrieve aws.CredentialsProviderFunc)
 	return found, err
 }
 
+// bypassCache makes the next retrieval ask the provider. The SDK's cache would hide a failure, and
+// return its old credentials for a minute, even expired ones. That is right only for instance keys, which
+// AWS continues to accept during an outage of the metadata service.
+func bypassCache(source aws.CredentialsProvider) {
+	cache, ok := source.(*aws.CredentialsCache)
+	if ok && !cache.IsCredentialsProvider((*ec2rolecreds.Provider)(nil)) {
+		cache.Invalidate()
+	}
+}
+
 // tokenOf adds the times until which credentials are used.
 func (r *renewal) tokenOf(c aws.Credentials) transport.Token[aws.Credentials] {
-	reported := c.Expires.Round(0) // the monotonic clock stops while the machine is suspended
+	expires := c.Expires.Round(0) // the monotonic clock stops while the machine is suspended
 	if !c.CanExpire {
-		reported = time.Now().AddDate(100, 0, 0)
+		expires = time.Now().AddDate(100, 0, 0)
 	}
 
-	// The SDK reports the true expiry of instance keys that arrive with less than 15 minutes left. It
-	// keeps instance keys in use by itself if their renewal fails.
-	expires := reported
-	if c.Source != ec2rolecreds.ProviderName {
-		expires = expires.Add(r.ahead)
+	token := transport.Token[aws.Credentials]{Value: c, RenewAt: expires.Add(-r.ahead), Expires: expires}
+	if c.Source != ec2rolecreds.ProviderName { // those stay in use even after their expiry
+		token.Expires = expires.Add(-expiryMargin)
 	}
-	return transport.Token[aws.Credentials]{Value: c, RenewAt: reported, Expires: expires.Add(-expiryMargin)}
+	return token
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/clock"
 )
 
-// instanceKeys issues keys for ten minutes, and adjusts their expiry as the SDK's provider does.
+// instanceKeys issues keys for ten minutes, and gets the same cache as the SDK's provider.
 type instanceKeys struct{}
 
 func (instanceKeys) Retrieve(context.Context) (aws.Credentials, error) {
@@ -22,8 +22,10 @@ func (instanceKeys) Retrieve(context.Context) (aws.Credentials, error) {
 	}, nil
 }
 
-func (instanceKeys) AdjustExpiresBy(keys aws.Credentials, d time.Duration) (aws.Credentials, error) {
-	return new(ec2rolecreds.Provider).AdjustExpiresBy(keys, d)
+func (instanceKeys) UsesRefreshLifecycle() bool { return true }
+
+func (instanceKeys) IsCredentialsProvider(target aws.CredentialsProvider) bool {
+	return aws.IsCredentialsProvider(new(ec2rolecreds.Provider), target)
 }
 
 // A store that is replaced by a reload is closed while its calls are in flight.
@@ -36,7 +38,7 @@ func TestCloseFailsNoWaitingCall(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, r.Close)
 
-		keys, err := r.get(t.Context(), slow)
+		keys, err := r.get(t.Context(), nil, slow)
 		if err != nil || keys.AccessKeyID != "KEY" {
 			t.Errorf("got %q, %v", keys.AccessKeyID, err)
 		}
@@ -47,10 +49,10 @@ func TestExpiredInstanceKeysAreNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRenewal()
 		defer r.Close()
-		cache := aws.NewCredentialsCache(instanceKeys{}, r.configure)
+		cache := aws.NewCredentialsCache(instanceKeys{})
 
 		for range 2 {
-			if keys, err := r.get(t.Context(), cache.Retrieve); err != nil || keys.Expired() {
+			if keys, err := r.get(t.Context(), cache, cache.Retrieve); err != nil || keys.Expired() {
 				t.Errorf("got keys that expire in %v, and %v", time.Until(keys.Expires), err)
 			}
 			time.Sleep(11 * time.Minute)

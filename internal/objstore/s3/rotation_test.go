@@ -97,6 +97,8 @@ func (v *vault) metadata(t *testing.T) func() {
 		switch {
 		case r.Header.Get("X-Aws-Ec2-Metadata-Token") != "metadata-token":
 			w.WriteHeader(http.StatusUnauthorized)
+		case v.override.Load() != nil:
+			(*v.override.Load())(w, r)
 		case strings.HasSuffix(r.URL.Path, "/the-role"):
 			v.respond(w, `{"Code":"Success","Type":"AWS-HMAC","AccessKeyId":%q,"SecretAccessKey":%q,"Token":%q,"Expiration":%q}`)
 		default:
@@ -211,6 +213,24 @@ func TestRotation(t *testing.T) {
 				t.Errorf("%d requests were refused in %d rotations, and keys requested %d times", v.refused, rotations, v.requests)
 			}
 		})
+	}
+}
+
+// AWS accepts expired instance keys during an outage of the metadata service.
+func TestInstanceKeysOutlastTheMetadataService(t *testing.T) {
+	bareEnvironment(t)
+	t.Setenv("AWS_MAX_ATTEMPTS", "1")
+	v := &vault{refusal: errorHandler(400, "ExpiredToken"), expires: time.Nanosecond, objects: map[string][]byte{}}
+	v.metadata(t)
+	srv := httptest.NewServer(v)
+	t.Cleanup(srv.Close)
+	s := open(t, location.S3{Bucket: "b", Endpoint: srv.URL})
+	wantErr(t, putOne(t, s), nil)
+
+	outage := http.HandlerFunc(http.NotFound)
+	v.override.Store(&outage)
+	for range 3 {
+		wantErr(t, putOne(t, s), nil)
 	}
 }
 
