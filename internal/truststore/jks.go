@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"encoding/binary"
 	"errors"
+	"io"
 	"slices"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
@@ -13,13 +14,16 @@ import (
 const (
 	jksMagic, jceksMagic = "\xfe\xed\xfe\xed", "\xce\xce\xce\xce"
 	jksHeaderSize        = 12 // the magic, the version and the number of entries
+	secretKeyTag         = "\x00\x00\x00\x03"
 )
+
+var errDamagedJKS = errors.New("is a damaged JKS or JCEKS file; " + convert)
 
 // LoadJKS reads a JKS or JCEKS file, without its secret keys. As in Java, an empty password skips the
 // integrity check.
 //
 // The library reads only JKS, always makes that check, and takes only passwords in ISO-8859-1. It
-// therefore gets the entries as a JKS file with an empty password.
+// therefore gets each entry as a JKS file with an empty password.
 func LoadJKS(file []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	end := len(file) - sha1.Size
@@ -31,21 +35,38 @@ func LoadJKS(file []byte, password string) (keystore.KeyStore, error) {
 	}
 
 	version, count, entries := file[4:8], binary.BigEndian.Uint32(file[8:]), file[jksHeaderSize:end]
-	for secretKeys := 0; ; secretKeys++ {
-		remaining := binary.BigEndian.AppendUint32(nil, count-uint32(len(store.Aliases())+secretKeys))
-		content := slices.Concat([]byte(jksMagic), version, remaining, entries)
-		unread := bytes.NewBuffer(append(content, jksDigest(content, "")...))
-		if store.Load(unread, nil) == nil {
-			return store, nil
+	header := slices.Concat([]byte(jksMagic), version, []byte{0, 0, 0, 1})
+	for range count {
+		var ok bool
+		if bytes.HasPrefix(entries, []byte(secretKeyTag)) {
+			entries, ok = afterSecretKey(entries)
+		} else {
+			entries, ok = loadEntry(store, header, entries)
 		}
-
-		// The library stops at a secret key, and keeps the entries before it.
-		var found bool
-		entries, found = afterSecretKey(unread.Next(max(unread.Len()-sha1.Size, 0)))
-		if !found {
-			return store, errors.New("is a damaged JKS or JCEKS file; " + convert)
+		if !ok {
+			return store, errDamagedJKS
 		}
 	}
+	if len(entries) > 0 {
+		return store, errDamagedJKS
+	}
+	return store, nil
+}
+
+// loadEntry adds the first entry to store. header is that of a JKS file with one entry.
+func loadEntry(store keystore.KeyStore, header, entries []byte) (rest []byte, ok bool) {
+	// An entry has no length. This load fails at the digest, but shows how far the library has read.
+	unread := bytes.NewReader(entries)
+	padding := bytes.NewReader(make([]byte, sha1.Size))
+	_ = keystore.New().Load(io.MultiReader(bytes.NewReader(header), unread, padding), nil)
+	size := len(entries) - unread.Len() - padding.Len()
+	if size <= 0 {
+		return nil, false
+	}
+
+	content := slices.Concat(header, entries[:size])
+	err := store.Load(bytes.NewReader(append(content, jksDigest(content, "")...)), nil)
+	return entries[size:], err == nil
 }
 
 // jksDigest returns the digest with which a JKS or JCEKS file ends.
