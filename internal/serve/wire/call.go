@@ -167,8 +167,8 @@ func measure(v reflect.Value) (items, size int64) {
 		}
 		return measure(v.Elem())
 	case reflect.Struct:
-		for _, field := range v.Fields() {
-			add(field)
+		for i := range v.NumField() { // v.Fields would allocate for each field
+			add(v.Field(i))
 		}
 		return items, size
 	case reflect.String:
