@@ -123,8 +123,10 @@ func (e *encoder) deflate(out *bytes.Buffer) {
 		out.Write(slices.Concat(e.col[:]...))
 		return
 	}
+	// The lower levels use a faster encoder, whose indexes are 4 % larger.
+	const level = 7
 	// The level is valid, and writes to a bytes.Buffer do not fail.
-	w, _ := flate.NewWriter(out, flate.DefaultCompression)
+	w, _ := flate.NewWriter(out, level)
 	for _, col := range e.col {
 		_, _ = w.Write(col)
 		if len(col) > 256 {
