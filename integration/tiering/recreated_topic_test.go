@@ -17,14 +17,20 @@ func TestRecreatedTopic(t *testing.T) {
 	t.Parallel()
 	// The bandwidth is low, so that uploads are in flight.
 	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n"
-	f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{Binary: fixture.RaceBinary, Settings: settings, Broker: map[string]string{"file.delete.delay.ms": "100"}})
+	// A new partition uploads nothing before the broker has checkpointed its high watermark.
+	broker := map[string]string{"file.delete.delay.ms": "100", "replica.high.watermark.checkpoint.interval.ms": "100"}
+	f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{Binary: fixture.RaceBinary, Settings: settings, Broker: broker})
 	f.MustUp()
 	during := 0 // deletions of the topic while an upload was in flight
 	for i := range 50 {
 		if i > 0 {
-			intents, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "intents"))
-			f.Must(err)
-			during += min(len(intents), 1)
+			f.Eventually("an upload begins", func() (bool, error) {
+				intents, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "intents"))
+				during += min(len(intents), 1)
+				// The pattern is valid.
+				uploaded, _ := filepath.Glob(filepath.Join(f.BackingPath(), "recreated-0", "*.uploaded"))
+				return len(intents) > 0 || len(uploaded) > 0, err
+			})
 			f.MustDo("delete", "topic=recreated")
 		}
 		f.MustDo("create", "topic=recreated", "config.segment.bytes=1048576")
