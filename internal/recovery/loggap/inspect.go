@@ -84,7 +84,8 @@ func walk(ctx context.Context, fd int, from int64, s span) (*gap, error) {
 	}
 	g := &gap{end: s.base, next: s.next}
 	err := segment.Headers(linux.Reader(fd), from, st.Size, segment.Kafka, func(b segment.Batch) error {
-		g.end, g.sparse = b.Last+1, g.sparse || b.Base != g.end
+		g.sparse = g.sparse || b.Base != g.end
+		g.end = max(g.end, b.Last+1) // a program may have appended older batches, which takes no offset away
 		return ctx.Err()
 	})
 	switch {

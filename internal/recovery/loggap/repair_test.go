@@ -189,6 +189,11 @@ func TestLeavesOtherLogsAlone(t *testing.T) {
 	}{
 		{"no gap", "t-0", false, func(*logDir) {}},
 		{"wrong index", "t-0", false, func(d *logDir) { d.write(d.name(100, ".index"), []byte{0, 0, 1, 0, 0, 0, 0, 9}) }},
+		{"older batches appended", "t-0", false, func(d *logDir) {
+			log, err := os.ReadFile(filepath.Join(d.path, d.name(100, ".log")))
+			d.must(err)
+			d.write(d.name(100, ".log"), append(log, log[:d.batch]...))
+		}},
 		{"short active segment", "t-0", false, func(d *logDir) { d.truncate(300, d.batch) }},
 		{"clean shutdown", "t-0", false, func(d *logDir) { d.lose(); d.write(cleanShutdownFile, nil) }},
 		{"first mount", "t-0", false, func(d *logDir) { d.lose(); d.must(os.RemoveAll(filepath.Join(d.path, backing.StateDir))) }},
