@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"golang.org/x/sys/unix"
@@ -63,6 +64,9 @@ func (tr *Transfers) relink(ctx context.Context, m Missing, inode linux.Handle) 
 	f := tr.table.FileOf(inode)
 	defer f.Release()
 	linked, err := tr.damage.names.Link(f, Dir{FD: dir, Handle: p.dir}, m.Name())
+	if errors.Is(err, unix.EEXIST) {
+		return nameIsTaken(m)
+	}
 	if err != nil {
 		return fmt.Errorf("put %s back: %w", m.Name(), err)
 	}
@@ -92,9 +96,13 @@ func (tr *Transfers) recreate(ctx context.Context, m Missing) error {
 	_, entry, ok := tr.table.entryOf(newLink(p.dir, m.Name()))
 	tr.table.mu.RUnlock()
 	if !ok {
-		return fmt.Errorf("a symlink or a directory has the name %s, and must be removed", m.Name())
+		return nameIsTaken(m)
 	}
 
 	_, err = tr.Repair(ctx, Suspect{Partition: p, Segment: entry.snapshot()}, true)
 	return err
+}
+
+func nameIsTaken(m Missing) error {
+	return fmt.Errorf("a symlink or a directory has the name %s, and must be removed", m.Name())
 }
