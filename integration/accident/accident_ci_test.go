@@ -23,6 +23,7 @@ func TestKnownAccidents(t *testing.T) {
 		accidentPlan(t, 1, noBackup, "rm", "segment", evicted, running, noRestart),
 		accidentPlan(t, 1, withBackup, "rm", "segment", uploaded, running, cleanRestart),
 		onCompacted(accidentPlan(t, 1, withBackup, "truncate between batches", "segment", uploaded, running, noRestart)),
+		accidentPlan(t, 1, noBackup, "mkdir in its place", "segment", uploaded, running, noRestart),
 		accidentPlan(t, 1, noBackup, "rename and create", "segment", uploaded, running, noRestart),
 		onCompacted(accidentPlan(t, 1, noBackup, "rename and create", "segment", uploaded, unmounted, cleanRestart)),
 

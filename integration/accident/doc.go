@@ -32,8 +32,8 @@
 // itself, an unusual setup or a passing fault. It must leave no problem and no obsolete object, and each
 // replica must have exactly the ledger's batches, also after an eviction.
 //
-// An accident that tierfs cannot survive has a row in exceptions_test.go and in the limits of the
-// manual. Add a row only for that reason, and never weaken an oracle.
+// An accident that tierfs cannot survive has a row in exceptions_test.go and in docs/repair.md.
+// Add a row only for that reason, and never weaken an oracle.
 //
 // # Running it
 //

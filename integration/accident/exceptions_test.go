@@ -8,7 +8,7 @@ import (
 )
 
 // An exception is a kind of accident that tierfs cannot survive. Each has a row in the table
-// "Accidents on the disk" of docs/reference/limits.md.
+// "What the store cannot save" of docs/repair.md.
 type exception struct {
 	limit   string // why
 	allows  []violation

@@ -28,7 +28,10 @@ type iggyLog struct {
 	indexed int // the number of batches that are committed
 }
 
-func oneIggyServer(p *plan) { p.replicas = 1 }
+func oneIggyServer(p *plan) {
+	p.replicas = 1
+	p.backup = noBackup // it supports only Kafka, and the status would say so
+}
 
 func newIggyLog(n *node, topic int) *iggyLog {
 	l := &iggyLog{n: n, topic: fmt.Sprint("0/", topic), dir: fmt.Sprintf("streams/0/topics/%d/partitions/0", topic)}

@@ -51,7 +51,7 @@ func (n *node) remount() bool {
 // repair runs `tierfs evict`, and again after each piece of advice that its error or the status gives. It
 // follows no advice twice, and returns the last result.
 func (n *node) repair() daemon.Result {
-	remedies := []func(advice string) bool{n.removeLinks, n.evictWithoutBroker}
+	remedies := []func(advice string) bool{n.removeLinks, n.freeNames, n.evictWithoutBroker}
 	if n.struck { // otherwise the operator knows that the files are the broker's
 		remedies = append(remedies, n.keepObjects, n.recoverLogEnds)
 	}
@@ -81,19 +81,32 @@ func (n *node) removeLinks(advice string) bool {
 	return true
 }
 
-// evictWithoutBroker is for a broker that has started on a damaged segment, or without a removed one. No
-// other broker may have to stop.
+// freeNames removes the symlinks and directories that have a segment's name.
+func (n *node) freeNames(advice string) bool {
+	if !strings.Contains(advice, "a symlink or a directory has the name") {
+		return false
+	}
+	n.w.must(n.shell(`find "$0" -name '*.log' ! -type f -prune -exec rm -r {} +`, n.dir))
+	return true
+}
+
+// evictWithoutBroker is for a broker that has started on a damaged segment or without a removed one, or that
+// has a segment open under another name. No other broker may have to stop.
 func (n *node) evictWithoutBroker(advice string) bool {
-	if !n.restarted || !strings.Contains(advice, "stop the broker, and run the command again") {
+	renamed := n.struck && slices.Contains([]string{"rename", "encrypt and rename", "shred and remove"}, n.w.plan.accident.action.name)
+	if (!n.restarted && !renamed) || !strings.Contains(advice, "stop the broker, and run the command again") {
 		return false
 	}
 	n.stopBroker(cleanRestart)
-	n.audited("evict", n.dir)
+	if r := n.audited("evict", n.dir); n.freeNames(r.Stderr) {
+		n.audited("evict", n.dir)
+	}
 	n.w.reviveBrokers()
 	return true
 }
 
-// keepObjects decides against the files that the status calls disputed. They must be set aside.
+// keepObjects decides against the files that the status calls disputed, unless the repair says that their
+// objects no longer fit into the log. The files must be set aside.
 func (n *node) keepObjects(advice string) bool {
 	if !strings.Contains(advice, "--keep-object") {
 		return false
@@ -102,21 +115,38 @@ func (n *node) keepObjects(advice string) bool {
 	n.w.t.Logf("%s: %s needs --keep-object for %d files", n.w.plan, n.name, len(files))
 
 	n.stopBroker(cleanRestart)
-	args := []string{"check", "--repair", "--config", n.daemon.Config()}
 	contents := map[string][]byte{}
 	for _, file := range files {
-		args = append(args, "--keep-object", file)
 		contents[file], _ = os.ReadFile(n.path(file)) // nothing is owed of an unreadable file
 	}
 
 	n.unmount()
-	n.tierfs(append(args, n.dir)...)
+	n.chooseSides(files)
 	for file, content := range contents {
 		n.checkSetAside(file, content)
 	}
 	n.w.must(n.mount())
 	n.w.reviveBrokers()
 	return true
+}
+
+// chooseSides repairs with --keep-object for each file, and with --keep-local for those that an error names.
+func (n *node) chooseSides(files []string) {
+	var local []string
+	for {
+		args := []string{"check", "--repair", "--config", n.daemon.Config()}
+		for _, file := range files {
+			args = append(args, "--keep-object", file)
+		}
+		r := n.tierfs(slices.Concat(args, local, []string{n.dir})...)
+
+		overlaps := slices.IndexFunc(files, func(file string) bool { return strings.Contains(r.Stderr, file+": its object has") })
+		if overlaps < 0 || !strings.Contains(r.Stderr, "only --keep-local is possible") {
+			return
+		}
+		local = append(local, "--keep-local", files[overlaps])
+		files = slices.Delete(files, overlaps, overlaps+1)
+	}
 }
 
 // disputed returns the paths of the disputed files below the log directory.
