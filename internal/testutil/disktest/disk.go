@@ -55,7 +55,11 @@ func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(point, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	Run(t, append(kind.format(), image)...)
+	if kind == Btrfs { // its mkfs opens every mounted loop device, and fails if one is unmounted meanwhile
+		runDuring(t, serial.CopyMounts, append(kind.format(), image)...)
+	} else {
+		Run(t, append(kind.format(), image)...)
+	}
 	mount := []string{"mount", "-t", string(kind), "-o", "loop"}
 	if options != "" {
 		mount = append(mount, "-o", options)
@@ -85,8 +89,14 @@ func Unmount(t testing.TB, point string) {
 // if the command does.
 func Attach(t testing.TB, args ...string) string {
 	t.Helper()
+	return runDuring(t, serial.AttachLoop, args...)
+}
+
+// runDuring runs a command while no step runs that conflicts with step, and returns its output.
+func runDuring(t testing.TB, step serial.Step, args ...string) string {
+	t.Helper()
 	var out []byte
-	err := serial.Do(serial.AttachLoop, func() (err error) {
+	err := serial.Do(step, func() (err error) {
 		out, err = exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 		return err
 	})
