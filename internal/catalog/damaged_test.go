@@ -134,6 +134,24 @@ func TestDamagedSegments(t *testing.T) {
 	}
 }
 
+// The cleaner's output cannot follow a piece, so pieces must not displace it from a log that keeps its holes.
+func TestKeepHolesKeepsTheCleanersOutput(t *testing.T) {
+	for name, piecesEnd := range map[string]uint64{"in pieces": 20, "partly in pieces": 15} {
+		t.Run(name, func(t *testing.T) {
+			g := newBackedUp(t)
+			l := g.v.Log("t-0").Upload(0, 10).Unverified(10, 20, bytes.Repeat([]byte("x"), 100))
+			l.Compacted, l.Sparse = true, true
+			l.Upload(20, 30, 40).Tail(10, piecesEnd)
+			g.publish()
+
+			const want = "start 0: 0-9 20-29 30-39 [gap 10-19]"
+			if got := tailSummary(g.past(query{keepHoles: true})); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
 // A restored volume cannot rely on a private upload that its own history is going to delete.
 func TestRestoreDownloadsFromItsHistory(t *testing.T) {
 	g := newBackedUp(t)

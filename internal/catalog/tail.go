@@ -72,7 +72,8 @@ func (cb *chainBuilder) decideTail() {
 	// Segments are not uploaded in order, so the backup may have the offsets before later segments.
 	for _, g := range gaps {
 		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
-		if g.From < cb.Next && (slices.ContainsFunc(cb.parts, fills) || reach(cb.parts, g.From) >= cb.Next) {
+		isSupplied := slices.ContainsFunc(cb.parts, fills) || reach(cb.parts, g.From) >= cb.Next
+		if g.From < cb.Next && isSupplied && !cb.mustKeepSegmentsFrom(g.From) {
 			cb.endBefore(g.From)
 		}
 	}
@@ -83,6 +84,15 @@ func (cb *chainBuilder) decideTail() {
 	})
 	cb.setTail(cb.findSpans(gaps, segmentsEnd))
 	cb.reportReplaced()
+}
+
+// mustKeepSegmentsFrom reports whether the query keeps holes, and the chain has an intact segment from an
+// offset on that the tail cannot replace. That is the cleaner's output, which never follows a piece.
+func (cb *chainBuilder) mustKeepSegmentsFrom(offset uint64) bool {
+	return cb.q.keepHoles && slices.ContainsFunc(cb.Segments, func(s *Segment) bool {
+		isIntact := slices.ContainsFunc(s.Copies, (*Copy).verified)
+		return s.Start >= offset && isIntact && reach(cb.parts, s.Start) <= s.End
+	})
 }
 
 // findParts returns the ascending parts that are on the lineage and have records from an offset on.
