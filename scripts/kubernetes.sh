@@ -41,8 +41,8 @@ images() { # builds tierfs, and stand-ins for the images of Kafka and of the S3 
   "$node" image apache/kafka:4.4.0 "{\"User\": \"1000:1000\", \"Cmd\": [\"/kafka.sh\"],
     \"Env\": [\"PATH=$java/bin:/usr/bin\", \"JARS=$kafka\", \"LD_LIBRARY_PATH=$java/lib\"],
     \"Volumes\": {\"/etc/kafka/secrets\": {}, \"/var/lib/kafka/data\": {}, \"/mnt/shared/config\": {}}}" "$root/kafka"
-  copy "$root/s3" /usr/bin/bash
-  cp build/versitygw "$root/s3"
+  copy "$root/s3" /usr/bin/bash "$PWD/build/versitygw"
+  mv "$root/s3$PWD/build/versitygw" "$root/s3"
   # shellcheck disable=SC2016 # the container expands the arguments
   "$node" image versity/versitygw:v1.12.0 '{"Entrypoint": ["/usr/bin/bash", "-c",
     "exec /versitygw $4 $2 us-east-1 $ROOT_ACCESS_KEY_ID $ROOT_SECRET_ACCESS_KEY", "s3"]}' "$root/s3"
