@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/internal/replica"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/child"
 )
@@ -40,8 +42,19 @@ var timedCommands = []string{
 	"restore --from STORE --volume VOLUME --as rehearsal --dry-run EMPTY",
 	"attach --from STORE --bootstrap-server BROKER --rename t=copy --dry-run DIR",
 	"realign --from STORE --bootstrap-server BROKER",
+	"mount --read-only --background --from STORE EMPTY",
+	"unmount EMPTY",
+	"pause DIR",
+	"resume DIR",
 	"reload DIR",
 	"reload --restart DIR",
+}
+
+// copyingCommands add volumes or topics, so they follow the commands whose time depends on those.
+var copyingCommands = []string{
+	"restore --from STORE --volume VOLUME --as rehearsal EMPTY",
+	"gc --from STORE --yes --volume-is-gone rehearsal rehearsal",
+	"attach --from STORE --bootstrap-server BROKER --rename t=copy DIR",
 }
 
 // commandRows times the commands on an evicted topic of a real broker, with the backup on.
@@ -61,6 +74,7 @@ type commandRun struct {
 	*rig.Rig
 	b     bench
 	in    commandInput
+	store rig.Store
 	words *strings.Replacer // of timedCommands
 }
 
@@ -80,8 +94,10 @@ func (b bench) timeCommands(ctx context.Context, in commandInput) (_ []row, err 
 		return nil, err
 	}
 
+	store := server.at(link.Endpoint)
+	store.Env = append(store.Env, "TIERFS_STORE_SHARE=auto") // the default, which the rig of a single broker turns off
 	r, err := rig.New(rig.Options{
-		Install: b.install, Root: root, Binary: b.binary, Store: server.at(link.Endpoint), Connect: true,
+		Install: b.install, Root: root, Binary: b.binary, Store: store, Connect: true,
 		Settings: "[backup]\nenabled = true\ninterval = \"5 s\"\n",
 	})
 	if err != nil {
@@ -96,9 +112,10 @@ func (b bench) timeCommands(ctx context.Context, in commandInput) (_ []row, err 
 		return nil, err
 	}
 
-	store := "s3://" + server.bucket + "/tierfs --config " + r.Daemon.Config()
-	words := strings.NewReplacer("DIR", r.View(), "STORE", store, "VOLUME", status.Volume, "BROKER", r.Bootstrap(), "EMPTY", empty)
-	c := commandRun{Rig: r, b: b, in: in, words: words}
+	config := "--config " + r.Daemon.Config()
+	words := strings.NewReplacer("DIR", r.View(), "STORE", "s3://"+server.bucket+"/tierfs "+config, "CONFIG", config,
+		"VOLUME", status.Volume, "BROKER", r.Bootstrap(), "EMPTY", empty)
+	c := commandRun{Rig: r, b: b, in: in, store: store, words: words}
 	if err := c.fill(ctx); err != nil {
 		return nil, err
 	}
@@ -124,54 +141,142 @@ func (c commandRun) fill(ctx context.Context) error {
 	}
 
 	// With --until, cat waits for the backup.
-	_, err = c.seconds(ctx, "cat --from STORE --count 1 --until "+time.Now().Format(time.RFC3339Nano)+" t")
-	return err
+	return c.run(ctx, "cat --from STORE --count 1 --until "+time.Now().Format(time.RFC3339Nano)+" t")
 }
 
-// seconds runs a command, which must succeed, and returns its duration.
-func (c commandRun) seconds(ctx context.Context, command string) (float64, error) {
-	cmd := c.Daemon.Command(strings.Fields(c.words.Replace(command)))
+func (c commandRun) command(line string) *exec.Cmd {
+	return c.Daemon.Command(strings.Fields(c.words.Replace(line)))
+}
+
+// run runs a command, which must succeed.
+func (c commandRun) run(ctx context.Context, command string) error {
+	cmd := c.command(command)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr // the output is discarded, because collecting it would take longer than cat does
 
-	began := time.Now()
 	process, err := child.Start(cmd)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	select {
 	case <-ctx.Done():
-		return 0, errors.Join(context.Cause(ctx), process.Kill())
+		return errors.Join(context.Cause(ctx), process.Kill())
 	case <-process.Done():
 	}
 
 	if err := process.Err(); err != nil {
-		return 0, fmt.Errorf("tierfs %s: %w: %s", command, err, strings.TrimSpace(stderr.String()))
+		return fmt.Errorf("tierfs %s: %w: %s", command, err, strings.TrimSpace(stderr.String()))
 	}
-	return time.Since(began).Seconds(), nil
+	return nil
 }
 
-func (c commandRun) rows(ctx context.Context) (rows []row, err error) {
-	for _, command := range timedCommands {
-		r := row{what: fmt.Sprintf("`%s`, %v", command, c.in), unit: "s"}
-		took, err := c.seconds(ctx, command)
-		if err != nil {
-			r.invalid = err.Error()
-		}
-		fmt.Fprintf(os.Stderr, "%s: %.2f s %s\n", r.what, took, r.invalid)
-		r.lefts = []float64{took}
-		rows = append(rows, r)
-	}
+// speed returns the MiB/s of a command that reads the whole topic.
+func (c commandRun) speed(ctx context.Context, command string) (float64, error) {
+	began := time.Now()
+	err := c.run(ctx, command)
+	return float64(c.in.mib()) / time.Since(began).Seconds(), err
+}
 
+// timed returns the row of one call of run.
+func (c commandRun) timed(command string, run func() error) row {
+	r := row{what: fmt.Sprintf("`%s`, %v", command, c.in), unit: "s"}
+	began := time.Now()
+	if err := run(); err != nil {
+		r.invalid = err.Error()
+	}
+	r.lefts = []float64{time.Since(began).Seconds()}
+	fmt.Fprintf(os.Stderr, "%s: %.2f s %s\n", r.what, r.lefts[0], r.invalid)
+	return r
+}
+
+// each runs the commands in their order, and returns a row for each.
+func (c commandRun) each(ctx context.Context, commands ...string) (rows []row) {
+	for _, command := range commands {
+		rows = append(rows, c.timed(command, func() error { return c.run(ctx, command) }))
+	}
+	return rows
+}
+
+func (c commandRun) rows(ctx context.Context) ([]row, error) {
+	rows := c.each(ctx, timedCommands...)
+	for _, step := range []func(context.Context) ([]row, error){c.download, c.serve, c.seed, c.copy, c.leave} {
+		more, err := step(ctx)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	return rows, nil
+}
+
+// download compares the two commands that read all objects.
+func (c commandRun) download(ctx context.Context) ([]row, error) {
 	deep := side{name: "check --deep", run: func(ctx context.Context) (float64, error) {
-		took, err := c.seconds(ctx, "check --deep DIR")
-		return float64(c.in.mib()) / took, err
+		return c.speed(ctx, "check --deep DIR")
 	}}
 	rehydrate := side{name: "rehydrate", run: func(ctx context.Context) (float64, error) {
-		took, err := c.seconds(ctx, "rehydrate DIR")
-		_, evictErr := c.seconds(ctx, "evict --all DIR")
-		return float64(c.in.mib()) / took, errors.Join(err, evictErr)
+		speed, err := c.speed(ctx, "rehydrate DIR")
+		return speed, errors.Join(err, c.run(ctx, "evict --all DIR"))
 	}}
 	r, err := compare(ctx, c.b.rounds, fmt.Sprint("Downloading ", c.in), "MiB/s", "0.8", deep, rehydrate)
-	return append(rows, r), err
+	return []row{r}, err
+}
+
+// serve times a read replica until it is ready.
+func (c commandRun) serve(ctx context.Context) ([]row, error) {
+	dir, err := os.MkdirTemp(c.b.root, "replica-")
+	if err != nil {
+		return nil, err
+	}
+
+	const command = "serve --from STORE --listen 127.0.0.1:0"
+	var server *replica.Server
+	r := c.timed(command, func() error {
+		server, err = replica.Start(ctx, c.command(command), dir)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []row{r}, server.Close()
+}
+
+// seed times the seeding of the topic on a second broker with the same cluster id.
+func (c commandRun) seed(ctx context.Context) (_ []row, err error) {
+	root, err := os.MkdirTemp(c.b.root, "second-")
+	if err != nil {
+		return nil, err
+	}
+	second, err := rig.New(rig.Options{Install: c.b.install, Root: root, Binary: c.b.binary, Store: c.store, FirstNode: 2})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, second.Broker.Kill(), second.Close()) }()
+	if err := second.Up(ctx); err != nil {
+		return nil, err
+	}
+
+	const command = "seed --topic t"
+	dir := " " + second.View()
+	r := c.timed(command, func() error { return c.run(ctx, command+dir) })
+
+	// The second volume leaves, because its references would keep the objects that the first one deletes.
+	return []row{r}, errors.Join(second.Broker.Stop(), c.run(ctx, "rehydrate --off"+dir), c.run(ctx, "unmount"+dir))
+}
+
+func (c commandRun) copy(ctx context.Context) ([]row, error) {
+	return c.each(ctx, copyingCommands...), nil
+}
+
+// leave stops the broker, mounts its directory again, and then makes it a plain directory.
+func (c commandRun) leave(ctx context.Context) ([]row, error) {
+	if err := c.Broker.Stop(); err != nil {
+		return nil, err
+	}
+
+	rows := c.each(ctx, "unmount DIR")
+	rows = append(rows, c.timed("mount DIR", func() error { return c.Daemon.Start(ctx) }))
+	rows = append(rows, c.each(ctx, "rehydrate --off DIR")...)
+	rows = append(rows, c.timed("unmount DIR, which deletes the objects", func() error { return c.run(ctx, "unmount DIR") }))
+	return append(rows, c.each(ctx, "estimate CONFIG DIR")...), nil
 }
