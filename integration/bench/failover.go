@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -24,7 +25,7 @@ const (
 func failoverRows(ctx context.Context, b bench) ([]row, error) {
 	what := fmt.Sprintf("Failover of %d partitions between three brokers", b.scaled(failoverPartitions))
 	templates := []row{{what: what, unit: "partitions/s", goal: "0.8"}}
-	return compareWithNative(ctx, b.rounds, templates, b.runFailover, writeback) // the mode of replicated data
+	return compareWithNative(ctx, b.rounds, templates, b.runFailover, writeback, bareFUSE) // replicated data has writeback
 }
 
 // runFailover measures from the signal that stops a broker until it leads no partition, and every
@@ -35,13 +36,27 @@ func (b bench) runFailover(ctx context.Context, writes string) (speed []float64,
 		return nil, err
 	}
 	options.Controller = map[string]string{"broker.session.timeout.ms": "60000"} // the cores are overloaded
+	defer func() { err = errors.Join(err, b.removeData()) }()
+	if writes == bareFUSE {
+		options.BackingDirs = map[int]string{}
+		for node := 1; node <= failoverBrokers; node++ {
+			dir := filepath.Join(options.Root, fmt.Sprint("fuse-", node))
+			options.BackingDirs[node] = filepath.Join(dir, "data")
+			unmount, mountErr := mountBareFUSE(ctx, filepath.Join(dir, "backing"), options.BackingDirs[node])
+			if mountErr != nil {
+				return nil, mountErr
+			}
+			defer func() { err = errors.Join(err, unmount()) }()
+		}
+	}
+
 	c, err := rig.NewCluster(failoverBrokers, options)
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		killed := c.Each(func(r *rig.Rig) error { return r.Broker.Kill() })
-		err = errors.Join(err, killed, c.Close(), b.removeData())
+		err = errors.Join(err, killed, c.Close())
 	}()
 	if err := c.Up(ctx); err != nil {
 		return nil, err
