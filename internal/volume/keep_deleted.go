@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
@@ -84,6 +83,10 @@ func (dt *deletedTopics) describe(p *Partition, cause history.Cause) (l history.
 		return l, false
 	}
 
+	if cause == history.BrokerRemovedReplica { // an operator may also have changed the leader epochs
+		l.Start = max(l.Start, dt.startSinceCheckpoint(p))
+	}
+
 	if p.Reason() == layout.Stray { // the broker has given it up, and its checkpoints are of another directory
 		l.Cause = history.BrokerRemovedReplica
 	} else {
@@ -92,6 +95,19 @@ func (dt *deletedTopics) describe(p *Partition, cause history.Cause) (l history.
 		l.Watermarks, _ = dt.disk.Checkpoint(bucket.WatermarkFile)
 	}
 	return l, p.TopicID() != ""
+}
+
+// startSinceCheckpoint returns a log start offset that the broker's checkpoint may still lack, or 0.
+//
+// After a DeleteRecords call, Kafka takes up to a minute to write the new offset to its checkpoint, but at
+// once moves the first leader epoch there. The first epoch also begins too late if an operator once deleted
+// the epoch file, so it counts only if it has moved since the checkpoint.
+func (dt *deletedTopics) startSinceCheckpoint(p *Partition) uint64 {
+	offset, moved := p.files.FirstEpochOffset()
+	if moved.Before(linux.ModTime(dt.disk.Root, bucket.LogStartFile)) {
+		return 0
+	}
+	return offset
 }
 
 // addDirectory adds what the partition's directory shows to a loss.
@@ -116,13 +132,5 @@ func (dt *deletedTopics) addDirectory(l *history.Loss, p *Partition) error {
 		return err
 	}
 	l.Manifest = *m
-
-	// After a DeleteRecords call, Kafka takes up to a minute to write the new log start offset to its
-	// checkpoint, but at once moves the first leader epoch there. The first epoch also begins too late
-	// if an operator once deleted the epoch file, so it counts only while it is newer than the checkpoint.
-	epochs, _ := kafka.ParseEpochs(m.Files[bucket.LeaderEpochFile])
-	if len(epochs) > 0 && !linux.ModTime(dir, bucket.LeaderEpochFile).Before(linux.ModTime(dt.disk.Root, bucket.LogStartFile)) {
-		l.Start = max(l.Start, epochs[0].Start)
-	}
 	return nil
 }

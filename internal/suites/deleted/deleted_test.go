@@ -148,15 +148,36 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 }
 
 // The leader epochs also begin late if an operator once deleted their file.
+// A recent election makes the file newer than the checkpoint, but does not move its first offset.
 func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
+	for name, election := range map[string]bool{"unchanged": false, "recent election": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				a := w.replicas("a")[0]
+				a.epochs("0 25")
+				a.write(bucket.LogStartFile, "0\n0\n")
+				w.must(os.Chtimes(filepath.Join(a.Dir, partition, bucket.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
+				if election {
+					a.remount()
+					w.after(settle)
+					a.epochs("0 25", "1 30")
+				}
+				a.remove()
+				w.after(settle)
+				w.want("old deleted 0-30")
+			})
+		})
+	}
+}
+
+// An operator removes a file of a damaged directory, whose leader epochs begin late by the same damage.
+func TestDamagedEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
-		a := w.replicas("a")[0]
-		a.epochs("0 25")
-		a.write(bucket.LogStartFile, "0\n0\n")
-		w.must(os.Chtimes(filepath.Join(a.Dir, partition, bucket.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
-		a.remove()
-		w.after(settle)
-		w.want("old deleted 0-30")
+		a := w.replicas("a", "b")[0]
+		a.epochs("0 4")
+		a.rm(partition + "/" + bucket.TopicFile)
+		w.after(time.Second) // before the volume sees that the other replica has all records
+		w.want("old exists 0-30")
 	})
 }
 

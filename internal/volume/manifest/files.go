@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/layout"
@@ -58,6 +59,15 @@ func (l *LogFiles) TopicID() string {
 		return last.id
 	}
 	return ""
+}
+
+// FirstEpochOffset returns the offset at which the last intact leader epochs begin, or 0. moved is the
+// mtime of the earliest version of the file that this process has seen with that offset. It does no I/O.
+func (l *LogFiles) FirstEpochOffset() (offset uint64, moved time.Time) {
+	if last := l.epochs.last.Load(); last != nil {
+		return last.first, last.moved
+	}
+	return 0, time.Time{}
 }
 
 // Unpin lets the next partition.metadata have another topic id. The caller does so when the file is

@@ -8,9 +8,11 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 )
 
@@ -29,6 +31,10 @@ type version struct {
 	content []byte
 	id      string // of the topic, or of the cluster and the node; empty if the file has none
 	pinned  bool   // a file with another id is damaged
+
+	// These are set only for the leader epochs; see [LogFiles.FirstEpochOffset].
+	first uint64
+	moved time.Time
 }
 
 // read returns the intact content of the file, and what is wrong with the file on the disk. Only if
@@ -42,6 +48,7 @@ func (f *intactFile) read(dir int, name string) (content []byte, damage error) {
 
 	now := parseVersion(name, content)
 	if now != nil && last.admits(now) {
+		now.dateFirst(last, dir, name)
 		f.last.CompareAndSwap(last, now) // otherwise the broker may have replaced the file since
 		last = now
 	}
@@ -52,6 +59,15 @@ func (f *intactFile) read(dir int, name string) (content []byte, damage error) {
 		damage = fmt.Errorf("%s: %w", name, errDamaged)
 	}
 	return last.content, damage
+}
+
+// dateFirst sets v.moved of a new version. last may be nil.
+func (v *version) dateFirst(last *version, dir int, name string) {
+	if last != nil && last.first == v.first {
+		v.moved = last.moved
+	} else if v.first > 0 {
+		v.moved = linux.ModTime(dir, name)
+	}
 }
 
 // admits reports whether next may follow v, which may be nil.
@@ -102,6 +118,7 @@ func parseVersion(name string, content []byte) *version {
 		epochs, err := kafka.ParseEpochs(content)
 		if err == nil && bytes.HasSuffix(content, []byte("\n")) {
 			v.content = kafka.FormatEpochs(epochs)
+			v.first = epochs.FirstOffset()
 		}
 	case bucket.MetaFile:
 		v.content, v.id = intactMeta(content)
