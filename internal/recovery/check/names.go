@@ -28,8 +28,8 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 				"check which copy is correct; then, while the directory is unmounted, "+
 					"move this marker elsewhere or put it in the place of the local file")
 		case name == backing.PartitionFile:
-			var into map[string]any
-			l.checkReadable(BadPartition, backing.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
+			_, err := backing.ReadPartition(fd)
+			l.checkReadable(BadPartition, err, where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
 		stem, ok := strings.CutSuffix(name, backing.RemoteSuffix)
 		if ok && l.files[name] && l.files[stem+bucket.LogSuffix] {

@@ -88,6 +88,9 @@ func repairs() map[string]broken {
 		"an index that does not fit": {func(d *deepChecked) {
 			d.write(d.name(0, ".index"), string(d.indexes[0][:8])+"\x00\x00\x00\x01\x00\x00\x00\x01")
 		}, files(0, ".index"), nil},
+		"a partition file with a damaged incarnation": {func(d *deepChecked) {
+			d.write("orders-0/.tierfs-partition", `{"incarnation":"0123456789abcdeg"}`)
+		}, files(0, ".remote"), nil},
 		"a lost object":       {func(d *deepChecked) { d.delete(d.key(d.markers[1]) + ".log") }, tombstone, files(1, ".uploaded")},
 		"an object cut short": {func(d *deepChecked) { d.putBytes(d.key(d.markers[1])+".log", d.logs[1][:9]) }, tombstone, files(1, ".uploaded")},
 		"a segment that has grown": {func(d *deepChecked) { // a broker has truncated the log, and rolled it later
