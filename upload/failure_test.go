@@ -191,7 +191,7 @@ func TestUnverifiedSegment(t *testing.T) {
 		f := w.edit("a-0", filepath.Base(name))
 		f.write(0, log)
 		f.close()
-		w.after(time.Second)
+		w.after(2 * time.Second) // one tick may pass before the change is seen, and one before the examination
 		w.want("a-0", "uuul")
 		if s := w.b.Status(); s.Unverified != 0 {
 			t.Errorf("it was repaired: %+v", s)
