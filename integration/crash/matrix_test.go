@@ -302,10 +302,14 @@ func renaming() []*scenario {
 		name: "replace a local segment by a remote one", finds: remote, quiet: true,
 		steps: []string{"rename:replaced", "rename:name"},
 		before: func(v *volume, p *partition) error { // once the local segment is uploaded, the rename gets EXDEV
-			return errors.Join(v.command("pause"), setAside(v, p))
+			_, err := v.daemon.Do(v.ctx, "pause", v.daemon.Mountpoint())
+			return errors.Join(err, setAside(v, p))
 		},
-		run:   simple(func(v *volume, p *partition, _ int) error { return v.rename(p.log(0)+".deleted", p.log(0)) }),
-		after: func(v *volume, _ *partition) error { return v.command("resume") },
+		run: simple(func(v *volume, p *partition, _ int) error { return v.rename(p.log(0)+".deleted", p.log(0)) }),
+		after: func(v *volume, _ *partition) error {
+			_, err := v.daemon.Do(v.ctx, "resume", v.daemon.Mountpoint())
+			return err
+		},
 	}}
 }
 

@@ -131,12 +131,6 @@ func (v *volume) writeOrders(lines []string) error {
 	return errors.Join(os.WriteFile(v.orders+".new", []byte(text), 0o600), os.Rename(v.orders+".new", v.orders))
 }
 
-// command runs a tierfs command on the mount.
-func (v *volume) command(name string) error {
-	_, err := v.daemon.Do(v.ctx, name, v.daemon.Mountpoint())
-	return err
-}
-
 // died waits for the end of the daemon at a point.
 func (v *volume) died(p *child.Process, from int, point string) error {
 	select {
