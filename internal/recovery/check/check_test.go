@@ -245,6 +245,12 @@ func misplaced() map[string]damage {
 			".tierfs/volume: is missing",
 		},
 		"an epoch that cannot be read": {func(c *checked) { c.write(".tierfs/epoch", "") }, ".tierfs/epoch: cannot be read: "},
+		"a flipped bit in the volume's id": {
+			func(c *checked) { c.write(".tierfs/volume", `{"id":"0123456789abcdef0123456789abcde&","name":"v"}`) },
+			".tierfs/volume: cannot be read: the id or the name is malformed",
+		},
+		"an epoch that is no number": {func(c *checked) { c.write(".tierfs/epoch", `{"epoch":1.1}`) }, ".tierfs/epoch: cannot be read: "},
+		"a mode that is no number":   {func(c *checked) { c.write(".tierfs/root", `{"mode":-93}`) }, ".tierfs/root: cannot be read: "},
 		"a stranger among the tombstones": {
 			func(c *checked) { c.mkdir(".tierfs/tombstones"); c.write(".tierfs/tombstones/x", "") },
 			".tierfs/tombstones/x: was not written by tierfs",

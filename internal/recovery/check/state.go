@@ -29,18 +29,11 @@ func (c *checker) checkState() (err error) {
 	if err := c.loadRegistry(s, l); err != nil {
 		return err
 	}
-	for _, f := range []struct{ name, remedy string }{
-		{backing.VolumeFile, restoreVolume},
-		{backing.EpochFile, "remove the file and mount with --take-ownership"},
-		{backing.RootFile, "restore the file from a backup, or remove it and set the mode and owner of the mount's root directory again"},
-	} {
-		var into map[string]any
-		err := s.ReadJSON(f.name, &into)
-		if f.name == backing.VolumeFile && errors.Is(err, fs.ErrNotExist) {
-			l.found(BadState, backing.StateDir+"/"+f.name, "is missing", f.remedy)
-		}
-		l.checkReadable(BadState, err, backing.StateDir+"/"+f.name, f.remedy)
-	}
+	l.checkIdentity(s)
+	l.checkReadable(BadState, s.ReadJSON(backing.EpochFile, new(backing.Epoch)), backing.StateDir+"/"+backing.EpochFile,
+		"remove the file and mount with --take-ownership")
+	l.checkReadable(BadState, s.ReadJSON(backing.RootFile, new(backing.RootAttr)), backing.StateDir+"/"+backing.RootFile,
+		"restore the file from a backup, or remove it and set the mode and owner of the mount's root directory again")
 	c.checkLocation(s, l)
 	if err := c.checkRemoved(s, l); err != nil {
 		return err
@@ -78,6 +71,21 @@ func (c *checker) checkRemoved(s *backing.State, l *directory) error {
 	return nil
 }
 
+// checkIdentity reports a .tierfs/volume that a mount would refuse.
+func (l *directory) checkIdentity(s *backing.State) {
+	const at = backing.StateDir + "/" + backing.VolumeFile
+	const remedy = "restore the file from a backup: it identifies the objects that belong to this volume"
+	var id backing.Identity
+	err := s.ReadJSON(backing.VolumeFile, &id)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		l.found(BadState, at, "is missing", remedy)
+	case err == nil && !id.Valid():
+		err = errors.New("the id or the name is malformed")
+	}
+	l.checkReadable(BadState, err, at, remedy)
+}
+
 // checkLocation reports settings with which a mount would not own the volume.
 func (c *checker) checkLocation(s *backing.State, l *directory) {
 	var epoch backing.Epoch
@@ -93,8 +101,6 @@ func (c *checker) checkLocation(s *backing.State, l *directory) {
 		l.foundf(LocationMismatch, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
 	}
 }
-
-const restoreVolume = "restore the file from a backup: it identifies the objects that belong to this volume"
 
 var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
 
