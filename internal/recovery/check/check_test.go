@@ -294,6 +294,28 @@ func TestCheckWithoutState(t *testing.T) {
 	}
 }
 
+// Neither a check nor a repair mistakes a state that the mount refuses for damage.
+func TestRefusedStates(t *testing.T) {
+	for _, tc := range []struct {
+		file, content string
+		want          error
+	}{
+		{".tierfs/volume", `{"id":"the restore is not finished"}`, backing.ErrUnfinished},
+		{".tierfs/format", `{"version":1000}`, backing.ErrNewerFormat},
+	} {
+		c := newChecked(t)
+		c.write(tc.file, tc.content)
+		_, found, err := c.run(func(o *Options) {
+			if _, err := Repair(t.Context(), RepairOptions{Options: *o, Prefix: "p", Repaired: func(string, string) {}}); !errors.Is(err, tc.want) {
+				t.Errorf("%s: the repair returns %v", tc.file, err)
+			}
+		})
+		if !errors.Is(err, tc.want) || len(found) > 0 {
+			t.Errorf("%s: found %q, %v", tc.file, found, err)
+		}
+	}
+}
+
 // The check of a healthy volume takes one listing and no HEAD.
 func TestCheckCostsListings(t *testing.T) {
 	c := newChecked(t)

@@ -117,11 +117,11 @@ type leftover struct {
 }
 
 func (r *repairer) open() (err error) {
-	r.state, err = linux.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
+	if err := refuseUnusable(r.Root); err != nil {
 		return err
 	}
-	if _, err := backing.ReadFormat(r.state); errors.Is(err, backing.ErrNewerFormat) {
+	r.state, err = linux.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
 		return err
 	}
 	r.tombstones, err = durable.Mkdir(r.state, backing.TombstonesDir, 0o700)

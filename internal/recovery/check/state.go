@@ -1,21 +1,46 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/marker"
 )
 
+// refuseUnusable fails for a backing directory whose state must not be taken for damage: that of an
+// unfinished restore, or of a later version.
+func refuseUnusable(root int) error {
+	if begun, _, err := backing.Restoring(root); begun || err != nil {
+		return cmp.Or(err, backing.ErrUnfinished)
+	}
+
+	state, err := linux.Open(root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil // the caller opens it too, and reports why it cannot
+	}
+	defer unix.Close(state)
+	if _, err := backing.ReadFormat(state); errors.Is(err, backing.ErrNewerFormat) {
+		return err
+	}
+	return nil
+}
+
 // checkState checks the files in .tierfs, and loads the registry.
 func (c *checker) checkState() (err error) {
+	if err := refuseUnusable(c.Root); err != nil {
+		return err
+	}
 	s, err := backing.OpenState(c.Root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errNoState
