@@ -104,7 +104,7 @@ func (dt *deletedTopics) describe(p *Partition, cause history.Cause) (l history.
 // the epoch file, so it counts only if it has moved since the checkpoint.
 func (dt *deletedTopics) startSinceCheckpoint(p *Partition) uint64 {
 	offset, moved := p.files.FirstEpochOffset()
-	if moved.Before(linux.ModTime(dt.disk.Root, bucket.LogStartFile)) {
+	if moved.IsZero() || moved.Before(linux.ModTime(dt.disk.Root, bucket.LogStartFile)) {
 		return 0
 	}
 	return offset

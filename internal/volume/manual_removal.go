@@ -50,8 +50,8 @@ func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 		ns.removals.noteManual(p, d, start)
 	}
 	ns.deletedTopics.keepManual(p)
-	if name == bucket.TopicFile {
-		p.files.Unpin()
+	if describesLog(name) {
+		p.files.NoteRemoval(name)
 	}
 }
 

@@ -170,6 +170,40 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	}
 }
 
+// After an operator has deleted the file, the next epoch begins at the log end offset. That is no trim.
+func TestRecreatedEpochsDoNotRaiseTheLogStart(t *testing.T) {
+	const file = partition + "/" + bucket.LeaderEpochFile
+	for name, deleteFile := range map[string]func(*broker){
+		"through the mount": func(b *broker) { b.rm(file) },
+		"while unmounted": func(b *broker) {
+			b.kill()
+			b.must(os.Remove(filepath.Join(b.Dir, file)))
+			b.mount()
+			b.after(settle)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				a := w.replicas("a")[0]
+				deleteFile(a)
+				a.epochs("1 30")
+				a.serve()
+				w.after(settle)
+				a.remove()
+				w.after(settle)
+
+				// The catalog cannot rule out a trim, so it keeps the records with a notice.
+				l, err := w.catalog().OpenLog(t.Context(), catalog.Partition{Name: partition, TopicID: oldID, Cluster: cluster})
+				w.must(err)
+				f := l.Findings()
+				if l.Start != 0 || len(l.Segments) != 3 || len(f) != 1 || f[0].Kind != catalog.UnknownStart {
+					t.Errorf("the log has %d segments from offset %d, and the findings %v", len(l.Segments), l.Start, f)
+				}
+			})
+		})
+	}
+}
+
 // An operator removes a file of a damaged directory, whose leader epochs begin late by the same damage.
 func TestDamagedEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {

@@ -62,7 +62,8 @@ func (l *LogFiles) TopicID() string {
 }
 
 // FirstEpochOffset returns the offset at which the last intact leader epochs begin, or 0. moved is the
-// mtime of the earliest version of the file that this process has seen with that offset. It does no I/O.
+// mtime of the earliest version of the file that this process has seen with that offset, or zero if the
+// file was missing before that version. It does no I/O.
 func (l *LogFiles) FirstEpochOffset() (offset uint64, moved time.Time) {
 	if last := l.epochs.last.Load(); last != nil {
 		return last.first, last.moved
@@ -70,8 +71,15 @@ func (l *LogFiles) FirstEpochOffset() (offset uint64, moved time.Time) {
 	return 0, time.Time{}
 }
 
-// Unpin lets the next partition.metadata have another topic id. The caller does so when the file is
-// removed, or when the broker has replaced it.
+// NoteRemoval is called before an operator removes the file with a name.
+func (l *LogFiles) NoteRemoval(name string) {
+	l.file(name).lost.Store(true)
+	if name == bucket.TopicFile {
+		l.Unpin()
+	}
+}
+
+// Unpin lets the next partition.metadata have another topic id, as when the broker has replaced the file.
 func (l *LogFiles) Unpin() { l.topic.unpin() }
 
 // InheritTopicID offers a topic id from before this process, in case the disk has lost it.

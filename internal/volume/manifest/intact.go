@@ -24,7 +24,10 @@ import (
 var errDamaged = errors.New("not the content that Kafka has written")
 
 // intactFile is the last intact content of one such file. The zero value knows none.
-type intactFile struct{ last atomic.Pointer[version] }
+type intactFile struct {
+	last atomic.Pointer[version]
+	lost atomic.Bool // the file has been missing since its content last changed
+}
 
 // version is one intact content. It is immutable.
 type version struct {
@@ -46,10 +49,19 @@ func (f *intactFile) read(dir int, name string) (content []byte, damage error) {
 		damage = fs.ErrNotExist // Kafka creates an empty file in the place of a missing one
 	}
 
+	if errors.Is(damage, fs.ErrNotExist) {
+		f.lost.Store(true)
+	}
+
 	now := parseVersion(name, content)
 	if now != nil && last.admits(now) {
-		now.dateFirst(last, dir, name)
-		f.last.CompareAndSwap(last, now) // otherwise the broker may have replaced the file since
+		if !f.lost.Load() { // a file that is written from scratch begins late without a trim
+			now.dateFirst(last, dir, name)
+		}
+		isCurrent := f.last.CompareAndSwap(last, now) // otherwise the broker may have replaced the file since
+		if isCurrent && (last == nil || !bytes.Equal(last.content, now.content)) {
+			f.lost.Store(false)
+		}
 		last = now
 	}
 	if last == nil {
