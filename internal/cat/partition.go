@@ -38,7 +38,8 @@ func (j *job) readPartition(ctx context.Context, q catalog.ReadQuery, number int
 		since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until),
 	}
 	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
-	if j.Past == nil {            // otherwise the query must find the version of the log that attach would
+	q.StopsAtGap = true
+	if j.Past == nil { // otherwise the query must find the version of the log that attach would
 		q.IncludeRemoved = j.IncludeRemoved
 		q.Seek.Time = r.since * 1000
 		if j.Offset != nil {

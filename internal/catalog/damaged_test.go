@@ -3,6 +3,8 @@ package catalog
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -147,6 +149,18 @@ func TestKeepHolesKeepsTheCleanersOutput(t *testing.T) {
 			const want = "start 0: 0-9 20-29 30-39 [gap 10-19]"
 			if got := tailSummary(g.past(query{keepHoles: true})); got != want {
 				t.Errorf("got %q, want %q", got, want)
+			}
+
+			// A reader that stops at its first gap needs the pieces, unless it begins after them.
+			for _, keepHoles := range []bool{false, true} {
+				q := ReadQuery{KeepHoles: keepHoles, StopsAtGap: true}
+				if got := tailSummary(g.past(q.rules())); !strings.HasSuffix(got, fmt.Sprint("+10-", piecesEnd-1)) {
+					t.Errorf("%+v: %q lacks the pieces", q, got)
+				}
+				q.Seek.Offset = 20
+				if got := tailSummary(g.past(q.rules())); !strings.Contains(got, " 20-29 30-39") {
+					t.Errorf("%+v: %q lacks the cleaner's output", q, got)
+				}
 			}
 		})
 	}

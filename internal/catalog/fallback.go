@@ -54,7 +54,8 @@ func (c *Catalog) fallBack(ctx context.Context, first *Reader) (*Reader, error) 
 		return nil, err
 	}
 	better := second.intact() > first.intact() || (second.kafka.version.whole && !first.hasSegmentsOf(second.Log))
-	if !better || (q.keepHoles && second.lacksRecordsOf(first.Log)) {
+	readsBeyond := q.keepHoles || (first.q.seek.Offset > 0 && first.q.seek.Offset >= second.intact())
+	if !better || (readsBeyond && second.lacksRecordsOf(first.Log)) {
 		return first, nil
 	}
 	second.q = first.q

@@ -107,7 +107,10 @@ type ReadQuery struct {
 	// and 200, a seek to offset 250 begins the log at 100. IncludeRemoved turns it off.
 	Seek      Seek
 	KeepHoles bool // see [Query]
-	Uploads   bool // sets [Log.Uploads]
+	// StopsAtGap says that the caller reads nothing after a gap, so later segments never displace
+	// the backup's records of that gap.
+	StopsAtGap bool
+	Uploads    bool // sets [Log.Uploads]
 }
 
 // PastRange is the offsets that a log had at an earlier time. See Start, End and Point of [AttachQuery].
@@ -122,7 +125,8 @@ func (r ReadQuery) rules() query {
 	q := r.Partition.rules()
 	q.tails, q.messagesOnly = true, true
 	q.includeRemoved = r.IncludeRemoved
-	q.seek, q.keepHoles, q.uploads = r.Seek, r.KeepHoles, r.Uploads
+	q.seek, q.uploads = r.Seek, r.Uploads
+	q.keepHoles, q.stopsAtGap = r.KeepHoles, r.StopsAtGap
 
 	if past := r.Past; past != nil {
 		q.includeRemoved, q.keepStart = true, true
@@ -195,6 +199,7 @@ type query struct {
 	point          clusterstate.Log
 	seek           Seek
 	keepHoles      bool
+	stopsAtGap     bool
 
 	uploads bool
 

@@ -73,7 +73,7 @@ func (cb *chainBuilder) decideTail() {
 	for _, g := range gaps {
 		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
 		isSupplied := slices.ContainsFunc(cb.parts, fills) || reach(cb.parts, g.From) >= cb.Next
-		if g.From < cb.Next && isSupplied && !cb.mustKeepSegmentsFrom(g.From) {
+		if g.From < cb.Next && isSupplied && !cb.mustKeepSegmentsAfter(g) {
 			cb.endBefore(g.From)
 		}
 	}
@@ -86,12 +86,13 @@ func (cb *chainBuilder) decideTail() {
 	cb.reportReplaced()
 }
 
-// mustKeepSegmentsFrom reports whether the query keeps holes, and the chain has an intact segment from an
-// offset on that the tail cannot replace. That is the cleaner's output, which never follows a piece.
-func (cb *chainBuilder) mustKeepSegmentsFrom(offset uint64) bool {
-	return cb.q.keepHoles && slices.ContainsFunc(cb.Segments, func(s *Segment) bool {
+// mustKeepSegmentsAfter reports whether the caller reads beyond a gap, and the chain has an intact segment
+// there that the tail cannot replace. That is the cleaner's output, which never follows a piece.
+func (cb *chainBuilder) mustKeepSegmentsAfter(gap Finding) bool {
+	readsBeyond := (cb.q.keepHoles && !cb.q.stopsAtGap) || cb.q.seek.Offset > gap.To
+	return readsBeyond && slices.ContainsFunc(cb.Segments, func(s *Segment) bool {
 		isIntact := slices.ContainsFunc(s.Copies, (*Copy).verified)
-		return s.Start >= offset && isIntact && reach(cb.parts, s.Start) <= s.End
+		return s.Start >= gap.From && isIntact && reach(cb.parts, s.Start) <= s.End
 	})
 }
 
