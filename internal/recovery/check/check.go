@@ -100,6 +100,10 @@ type checker struct {
 // point have then been reported. It keeps only the names and markers of a few directories in
 // memory.
 func Run(ctx context.Context, o Options) (Result, error) {
+	if err := refuseUnusable(o.Root); err != nil {
+		return Result{}, err
+	}
+
 	c := &checker{Options: o, partitions: make(map[marker.Incarnation]bool), reading: semaphore.NewWeighted(downloadSlots)}
 	if err := c.checkState(); err != nil {
 		return c.result, err

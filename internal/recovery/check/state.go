@@ -38,9 +38,6 @@ func refuseUnusable(root int) error {
 
 // checkState checks the files in .tierfs, and loads the registry.
 func (c *checker) checkState() (err error) {
-	if err := refuseUnusable(c.Root); err != nil {
-		return err
-	}
 	s, err := backing.OpenState(c.Root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errNoState
