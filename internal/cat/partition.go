@@ -37,8 +37,11 @@ func (j *job) readPartition(ctx context.Context, q catalog.ReadQuery, number int
 		job: j, printer: j.newPrinter(ctx, number, &undecoded),
 		since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until),
 	}
-	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
-	q.StopsAtGap = true
+	q.KeepHoles = j.EndOffset > 0   // a hole in a range that the user has named is a failure
+	q.StopsAtGap = j.Since.IsZero() // --since skips older gaps
+	if j.Offset != nil {
+		q.From = *j.Offset
+	}
 	if j.Past == nil { // otherwise the query must find the version of the log that attach would
 		q.IncludeRemoved = j.IncludeRemoved
 		q.Seek.Time = r.since * 1000

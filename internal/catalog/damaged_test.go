@@ -157,9 +157,11 @@ func TestKeepHolesKeepsTheCleanersOutput(t *testing.T) {
 				if got := tailSummary(g.past(q.rules())); !strings.HasSuffix(got, fmt.Sprint("+10-", piecesEnd-1)) {
 					t.Errorf("%+v: %q lacks the pieces", q, got)
 				}
-				q.Seek.Offset = 20
-				if got := tailSummary(g.past(q.rules())); !strings.Contains(got, " 20-29 30-39") {
-					t.Errorf("%+v: %q lacks the cleaner's output", q, got)
+				q.From = 20
+				for _, q.Seek.Offset = range []uint64{0, 20} {
+					if got := tailSummary(g.past(q.rules())); !strings.Contains(got, " 20-29 30-39") {
+						t.Errorf("%+v: %q lacks the cleaner's output", q, got)
+					}
 				}
 			}
 		})

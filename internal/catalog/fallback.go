@@ -54,7 +54,7 @@ func (c *Catalog) fallBack(ctx context.Context, first *Reader) (*Reader, error) 
 		return nil, err
 	}
 	better := second.intact() > first.intact() || (second.kafka.version.whole && !first.hasSegmentsOf(second.Log))
-	readsBeyond := q.keepHoles || (first.q.seek.Offset > 0 && first.q.seek.Offset >= second.intact())
+	readsBeyond := q.keepHoles || (q.readFrom > 0 && q.readFrom >= second.intact())
 	if !better || (readsBeyond && second.lacksRecordsOf(first.Log)) {
 		return first, nil
 	}

@@ -107,8 +107,9 @@ type ReadQuery struct {
 	// and 200, a seek to offset 250 begins the log at 100. IncludeRemoved turns it off.
 	Seek      Seek
 	KeepHoles bool // see [Query]
-	// StopsAtGap says that the caller reads nothing after a gap, so later segments never displace
-	// the backup's records of that gap.
+	// From is the first offset that the caller reads, or 0. StopsAtGap says that it reads nothing after the
+	// next gap. Both choose between the backup's records of a gap and the cleaner's later output.
+	From       uint64
 	StopsAtGap bool
 	Uploads    bool // sets [Log.Uploads]
 }
@@ -126,7 +127,7 @@ func (r ReadQuery) rules() query {
 	q.tails, q.messagesOnly = true, true
 	q.includeRemoved = r.IncludeRemoved
 	q.seek, q.uploads = r.Seek, r.Uploads
-	q.keepHoles, q.stopsAtGap = r.KeepHoles, r.StopsAtGap
+	q.keepHoles, q.readFrom, q.stopsAtGap = r.KeepHoles, r.From, r.StopsAtGap
 
 	if past := r.Past; past != nil {
 		q.includeRemoved, q.keepStart = true, true
@@ -199,6 +200,7 @@ type query struct {
 	point          clusterstate.Log
 	seek           Seek
 	keepHoles      bool
+	readFrom       uint64
 	stopsAtGap     bool
 
 	uploads bool

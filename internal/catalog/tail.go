@@ -89,7 +89,7 @@ func (cb *chainBuilder) decideTail() {
 // mustKeepSegmentsAfter reports whether the caller reads beyond a gap, and the chain has an intact segment
 // there that the tail cannot replace. That is the cleaner's output, which never follows a piece.
 func (cb *chainBuilder) mustKeepSegmentsAfter(gap Finding) bool {
-	readsBeyond := (cb.q.keepHoles && !cb.q.stopsAtGap) || cb.q.seek.Offset > gap.To
+	readsBeyond := (cb.q.keepHoles && !cb.q.stopsAtGap) || cb.q.readFrom > gap.To
 	return readsBeyond && slices.ContainsFunc(cb.Segments, func(s *Segment) bool {
 		isIntact := slices.ContainsFunc(s.Copies, (*Copy).verified)
 		return s.Start >= gap.From && isIntact && reach(cb.parts, s.Start) <= s.End
