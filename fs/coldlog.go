@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/coldread"
 )
 
 const (

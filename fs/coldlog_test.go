@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // While the store is not available there are a few log lines, not one for each read.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // O_DIRECT reads that one thread has queued wait for the store concurrently, however low the limit

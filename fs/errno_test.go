@@ -14,10 +14,10 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/tierfs/tierfs/fs/fusedev"
 	"github.com/tierfs/tierfs/fs/session"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/pagedrop"
 	"github.com/tierfs/tierfs/internal/volume"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/metrics"
 )

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // The kernel has one queue for write-back, read-ahead and direct I/O, and no means to slow down only one

@@ -20,7 +20,7 @@ import (
 )
 
 // manyReaders is the number of concurrent readers. All must wait for the store at once, so it may
-// not exceed BacklogShare of package internal/volume/coldread.
+// not exceed BacklogShare of package internal/coldread.
 const manyReaders = 256
 
 // TestManyReaders has many readers wait for a slow store concurrently. Each gets the correct bytes,

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/metrics/alert"

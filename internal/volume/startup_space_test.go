@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/session"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/volume/reserve"
 )
 

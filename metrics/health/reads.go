@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // readCause returns why a read with this error has failed, and the fix.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 

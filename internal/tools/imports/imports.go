@@ -9,7 +9,7 @@ var layers = [][]string{
 	{"internal/daemon", "internal/serve", "metrics/health"},
 	jobs,
 	{"internal/volume"},
-	{"internal/catalog", "internal/cat", "internal/keystore", "internal/logging"},
+	{"internal/catalog", "internal/coldread", "internal/cat", "internal/keystore", "internal/logging"},
 	{"internal/bucket", "internal/backing", "internal/config", "chunkcache"},
 	{
 		"internal/objstore", "internal/broker", "internal/linux", "internal/admin", "internal/clock",

@@ -10,9 +10,9 @@ import (
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // OwnerKey returns the key of the owner object at the configured location.
