@@ -253,7 +253,7 @@ bench-cold: bench
 soak: export TIERFS_TEST_SEED := $(SEED)
 soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	@echo "== make soak SEED=$(SEED)"
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./upload ./upload/evict ./upload/loop ./fs ./fs/fusedev ./internal/daemon/supervisor ./fs/session
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./internal/coldread ./upload ./upload/evict ./upload/loop ./fs ./fs/fusedev ./internal/daemon/supervisor ./fs/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}

@@ -100,6 +100,7 @@ func New(o Options) (*Cache, error) {
 	c.space = space.NewLedger(o.spaceLimits(), o.LowWatermarkPercent, o.ChunkSize)
 
 	c.buffers.locked = linux.LocksWithoutLimit()
+	c.monitor.objects = map[string]int{}
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)

@@ -173,7 +173,7 @@ func (c *Cache) run(e *extent) {
 	if !hasSpace && l.Class.IsBackground() && c.cancelUnpinned(e) {
 		return
 	}
-	err := c.Monitor(func(objstore.Store) error { return c.fetch(c.ctx, l) })
+	err := c.Monitor(l.object.Key, func(objstore.Store) error { return c.fetch(c.ctx, l) })
 	if err != nil && c.ctx.Err() != nil {
 		err = ErrClosed
 	}

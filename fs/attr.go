@@ -50,6 +50,7 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 	if f.refusesStat(in, n) {
 		return fuse.EIO
 	}
+	f.volume.Cold.Stated(in.Pid, n.id)
 	if err := f.beforeWrite(cancel, in, n); err != nil {
 		return f.changeStatus("write", n, err)
 	}
@@ -116,6 +117,7 @@ func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
 	}
+	f.volume.Cold.Stated(in.Pid, n.id)
 	l, err := f.handles.descriptor(n, unix.O_PATH)
 	if err != nil {
 		return f.status("statx", n, err)

@@ -32,7 +32,7 @@ func (w *writebackCache) mustRehydrate(n *node) bool {
 // a GETATTR before the next write(2), forceGetAttr makes it ignore these attributes.
 func (f *fileSystem) forceGetAttr(n *node) {
 	f.writeback.invalidateIfFull(n)
-	if f.notify != nil && (f.writeback.mustRehydrate(n) || f.aborts.Pending(n.id)) {
+	if f.notify != nil && (f.writeback.mustRehydrate(n) || f.watchesStat(n)) {
 		// Notify synchronously, because the notifier would be too late. After a notification, the
 		// kernel ignores the attributes in replies to older requests, including the reply that
 		// follows now. A notification after the reply would let a write(2) start in between. This

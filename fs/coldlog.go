@@ -52,7 +52,7 @@ func (r coldRead) overlaps(o coldRead) bool {
 
 // failed records a failed read. It returns false if the cause was not late data, in
 // which case the caller logs the error.
-func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
+func (l *coldLog) failed(r coldRead, err error, now time.Time) bool {
 	if !errors.Is(err, coldread.ErrUnavailable) {
 		return false
 	}
@@ -72,7 +72,7 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 		return true
 	}
 	if l.total == 1 {
-		l.log.Warn("request failed", "op", op, "file", l.nameOf(r.node), "err", err)
+		l.log.Warn("request failed", "op", "read", "file", l.nameOf(r.node), "err", err)
 	} else {
 		l.log.Warn("reads of evicted data are still failing", "reads", l.unlogged, "for", now.Sub(l.since).Round(time.Second), "file", l.nameOf(r.node), "err", err)
 	}

@@ -58,7 +58,7 @@ func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *open
 	if !needsRehydration(o.node.file.State()) {
 		d.running <- struct{}{}
 	} else if err := d.acquire(f.volume.Cold.Backlog); err != nil {
-		return nil, f.coldStatus("read", coldRead{o.node, int64(in.Offset), len(buf)}, err)
+		return nil, f.coldStatus(coldRead{o.node, int64(in.Offset), len(buf)}, err)
 	}
 	defer func() { d.release(code) }()
 

@@ -138,7 +138,7 @@ func (f *fileSystem) changeStatus(op string, n *node, err error) fuse.Status {
 
 // coldStatus is like status, for a read from the store. It returns EINTR if the caller is being
 // killed, and EIO otherwise.
-func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
+func (f *fileSystem) coldStatus(r coldRead, err error) fuse.Status {
 	if errnoOf(err) == unix.EINTR {
 		return fuse.EINTR
 	}
@@ -149,12 +149,30 @@ func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
 		f.metrics.DeferredSend()
 		return fuse.EIO // not counted as a failure, because the consumer only reconnects
 	}
+	f.noteFailure(r, err)
+	return fuse.EIO
+}
+
+// noteFailure reports the error of a cold read in the status and in the log.
+func (f *fileSystem) noteFailure(r coldRead, err error) {
 	now := time.Now()
 	f.readFailures.record(r.node, err, now)
-	if !f.cold.failed(op, r, err, now) {
-		f.logFailure(op, r.node, err)
+	if !f.cold.failed(r, err, now) {
+		f.logFailure("read", r.node, err)
 	}
-	return fuse.EIO
+}
+
+// noteWaiting is like noteFailure, for a read that does not fail. Such a read is repeated hundreds of times
+// a second, so only some attempts count. blocks is set if the thread waits for the reply.
+func (f *fileSystem) noteWaiting(r coldRead, err error, blocks bool) {
+	switch {
+	case errors.Is(err, coldread.ErrLate), errors.Is(err, coldread.ErrSendDeferred):
+	case blocks && !errors.Is(err, coldread.ErrUnavailable):
+		f.readFailures.recordBlocked(r.node, err, time.Now())
+		f.noteFailure(r, err)
+	default:
+		f.waitingLog.Do(func() { f.noteFailure(r, err) })
+	}
 }
 
 func (f *fileSystem) logFailure(op string, n *node, err error) {

@@ -61,6 +61,9 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 	if err != nil {
 		return f.status("open", n, err)
 	}
+	if o.writes() && isRemote(n.file) {
+		f.switcher.check(n)
+	}
 	*out = fuse.OpenOut{Fh: o.id}
 	if volume.KeepsPages(n.file) {
 		out.OpenFlags = fuse.FOPEN_KEEP_CACHE

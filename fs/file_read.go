@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/fusedev"
+	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics"
@@ -24,77 +25,122 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 	if !code.Ok() {
 		return nil, code
 	}
-	if isDirect(in.Flags) {
+	if isQueued(in, o) {
 		return f.readDirect(cancel, in, o, buf)
 	}
 	return f.read(cancel, in, o, buf)
 }
 
-// read executes a READ of an open file.
+// readLockOwner is the flag FUSE_READ_LOCKOWNER. The kernel sets it only for direct I/O. O_DIRECT in a READ
+// proves nothing, because the descriptor may have been switched after the call began.
+const readLockOwner = 1 << 1
+
+// isQueued reports whether a READ comes from a program that has chosen O_DIRECT itself.
+func isQueued(in *fuse.ReadIn, o *openFile) bool {
+	return isDirect(in.Flags) && !o.isSwitched(in.Flags)
+}
+
+// read executes a READ of an open file. A thread that must get no error waits until the data can be read,
+// which may then be in another place.
 func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
+	for attempt := 0; ; attempt++ {
+		n, code, mustWait := f.tryRead(cancel, in, o, buf, attempt)
+		switch {
+		case mustWait:
+		case code.Ok():
+			return fusedev.InPlace(n), fuse.OK
+		default:
+			return nil, code
+		}
+	}
+}
+
+// tryRead reads from where the file's data is now. It returns mustWait after a backoff.
+func (f *fileSystem) tryRead(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte, attempt int) (n int, _ fuse.Status, mustWait bool) {
 	readLocal := readFull
 	// TakesRecords needs the lock that ReadLocation keeps, so it comes first
 	if f.holes && len(buf) >= minSparseRead && !o.node.file.TakesRecords() {
 		readLocal = readSparse
 	}
+
 	src := o.node.file.ReadLocation()
 	defer src.Release()
+	if o.writes() && o.isSwitched(in.Flags) == src.Local() {
+		f.switcher.check(o.node)
+	}
 	if src.Local() {
-		l, err := f.handles.readable(o)
-		if err != nil {
-			return nil, f.status("read", o.node, err)
-		}
-		defer l.release()
+		n, code := f.readLocal(o, readLocal, buf, int64(in.Offset))
+		return n, code, false
+	}
 
-		began := time.Now()
-		n, err := readLocal(l.fd, buf, int64(in.Offset))
-		f.volume.Pacer.BrokerWaited(time.Since(began))
-		if errors.Is(err, unix.EIO) { // if the file is uploaded, its object can replace it
-			f.volume.Damage.Suspect(o.node.file)
-		}
-		if err != nil {
-			return nil, f.status("read", o.node, err)
-		}
-		f.backingPages.Read(o.node.handle(), int64(in.Offset), n)
-		return fusedev.InPlace(n), fuse.OK
-	}
-	req := f.conn.requestOf(cancel, &in.InHeader)
-	req.direct = isDirect(in.Flags)
-	if req.direct {
-		req.Context = coldread.WithQueued(req.Context)
-	}
+	req := f.conn.readRequest(cancel, in, o)
+	defer req.stop()
 	if f.loans.Accepts(in) {
 		var loan *coldread.Loan
 		req.Context, loan = coldread.WithLoan(req.Context, buf)
 		defer f.loans.Add(in.Unique, loan)
 	}
-	defer req.stop()
-	n, code := f.readCold("read", req, o.node, src, buf, int64(in.Offset))
-	if !code.Ok() {
-		return nil, code
-	}
-	return fusedev.InPlace(n), fuse.OK
-}
 
-// readCold calls readRemote, logs any error, and converts the error to a FUSE status.
-func (f *fileSystem) readCold(op string, req *request, n *node, src volume.ReadLocation, p []byte, off int64) (int, fuse.Status) {
-	read := coldRead{n, off, len(p)}
-	done, err := readRemote(req, src, p, off)
+	read := coldRead{o.node, int64(in.Offset), len(buf)}
+	n, err := readRemote(req, src, buf, read.off)
 	if err != nil {
-		f.abortSend(req.pid, read, err)
-		return 0, f.coldStatus(op, read, err)
+		code, mustWait := f.replyWithoutData(req, read, err, attempt)
+		return 0, code, mustWait
 	}
 	f.cold.succeeded(read, time.Now())
-	return done, fuse.OK
+	return n, fuse.OK, false
 }
 
-// abortSend is called before a READ of thread tid fails: see [coldread.Aborts].
-func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
-	broker := f.volume.Table.Broker()
-	failed := coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
-	if broker != nil && f.aborts.ReadFailed(f.conn.base, broker.ServesClients, failed) {
-		f.forceGetAttr(r.node)
+// readLocal reads from the backing file.
+func (f *fileSystem) readLocal(o *openFile, read func(int, []byte, int64) (int, error), buf []byte, off int64) (int, fuse.Status) {
+	l, err := f.handles.readable(o)
+	if err != nil {
+		return 0, f.status("read", o.node, err)
 	}
+	defer l.release()
+
+	began := time.Now()
+	n, err := read(l.fd, buf, off)
+	f.volume.Pacer.BrokerWaited(time.Since(began))
+	if errors.Is(err, unix.EIO) { // if the file is uploaded, its object can replace it
+		f.volume.Damage.Suspect(o.node.file)
+	}
+	if err != nil {
+		return 0, f.status("read", o.node, err)
+	}
+	f.backingPages.Read(o.node.handle(), off, n)
+	return n, fuse.OK
+}
+
+// replyWithoutData carries out [coldread.Policy.Reply] for a cold read that has ended with err.
+func (f *fileSystem) replyWithoutData(req *request, read coldRead, err error, attempt int) (_ fuse.Status, mustWait bool) {
+	if req.Err() != nil { // the caller is being killed, or the mount is ending
+		return f.coldStatus(read, err), false
+	}
+
+	cold := f.volume.Cold
+	switch cold.Reply(req, err) {
+	case coldread.Again:
+		f.noteWaiting(read, err, false)
+		if cold.Probes(read.node.id) {
+			f.forceGetAttr(read.node)
+		}
+		return fuse.EAGAIN, false
+
+	case coldread.Wait:
+		f.noteWaiting(read, err, true)
+		return fuse.EINTR, clock.Sleep(req, clock.Backoff(10*time.Millisecond, time.Second, attempt))
+
+	case coldread.Abort:
+		f.aborts.Begin(f.conn.base, req.pid, read.node.id)
+		f.forceGetAttr(read.node)
+	}
+	return f.coldStatus(read, err), false
+}
+
+// watchesStat reports whether each fstat(2) of a file must reach tierfs.
+func (f *fileSystem) watchesStat(n *node) bool {
+	return f.aborts.Pending(n.id) || f.volume.Cold.Probes(n.id)
 }
 
 // refusesStat reports whether a GETATTR is the fstat(2) of a send that must be aborted. A GETATTR

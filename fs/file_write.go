@@ -21,6 +21,9 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 		return 0, code
 	}
 	defer o.endWrite()
+	if o.isSwitched(in.Flags) {
+		defer f.switcher.check(o.node) // the segment is local afterwards
+	}
 	req := f.remote.writeRequest(cancel, in)
 	defer req.stop()
 	if !f.writeback.enabled && in.WriteFlags&fuse.WRITE_CACHE == 0 {
@@ -161,7 +164,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRang
 	}
 	req := f.conn.requestOf(cancel, &in.InHeader)
 	defer req.stop()
-	req.Context = coldread.WithQueued(req.Context) // its reads bypass the page cache
+	req.Context = coldread.WithOrigin(req.Context, coldread.Origin{Thread: in.Pid, Queued: true}) // its reads bypass the page cache
 	left := min(in.Len, copyRequestLimit)
 	buf := make([]byte, min(left, copyStep))
 	copied := uint64(0)
@@ -207,7 +210,12 @@ func (f *fileSystem) copyRead(req *request, from *openFile, buf []byte, off int6
 		f.backingPages.Read(from.node.handle(), off, n)
 		return n, f.status("copy_file_range", from.node, err)
 	}
-	return f.readCold("copy_file_range", req, from.node, src, buf, off)
+
+	n, err := readRemote(req, src, buf, off)
+	if err != nil {
+		return 0, f.coldStatus(coldRead{from.node, off, len(buf)}, err)
+	}
+	return n, fuse.OK
 }
 
 // write executes one WRITE. On error, it also returns the number of bytes written.

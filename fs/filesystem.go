@@ -38,6 +38,7 @@ type fileSystem struct {
 	writeback *writebackCache
 	remote    *remoteWrites
 	replays   *replays
+	switcher  *switcher
 	notify    *notifier // nil until serving starts
 
 	backingPages *pagedrop.Dropper
@@ -54,6 +55,7 @@ type fileSystem struct {
 	damageLog  *rate.Sometimes // rate-limits logs about damaged objects, which consumers retry forever
 	// fdLimitLog rate-limits the log lines about running out of descriptors.
 	fdLimitLog   *rate.Sometimes
+	waitingLog   *rate.Sometimes // selects the errors of the reads that wait instead of failing
 	cold         *coldLog
 	readFailures readFailures
 
@@ -91,6 +93,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		failureLog:   &rate.Sometimes{First: 10, Interval: time.Second},
 		damageLog:    &rate.Sometimes{Interval: time.Minute},
 		fdLimitLog:   &rate.Sometimes{Interval: time.Minute},
+		waitingLog:   &rate.Sometimes{Interval: 100 * time.Millisecond},
 		cold:         &coldLog{log: opt.Log, nameOf: handles.nameOf},
 		ctimes:       newPendingCtimes(),
 		seeder:       opt.Seeder,
@@ -101,7 +104,10 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		writeback: &writebackCache{
 			conn: conn, handles: handles, reserve: opt.Volume.Disk.Reserve, startups: opt.Volume.Startups, guard: opt.Guard,
 		},
-		remote: &remoteWrites{conn: conn, writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout)},
+		switcher: &switcher{
+			setDirect: opt.SetDirect, volume: opt.Volume, handles: handles, wake: make(chan struct{}, 1), pending: map[*node]time.Time{},
+		},
+		remote: &remoteWrites{conn: conn, cold: opt.Volume.Cold, writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout)},
 		replays: &replays{
 			inodes: inodes, handles: handles, sessionTable: opt.Table, names: opt.Volume.Namespace, disk: opt.Volume.Disk,
 		},
@@ -183,6 +189,7 @@ func (f *fileSystem) fileChanged(h linux.Handle) {
 	if n := f.inodes.find(h); n != nil {
 		f.refreshAttributes(n)
 		f.handles.adjustDescriptors(n)
+		f.switcher.check(n)
 	}
 }
 

@@ -33,7 +33,7 @@ type attrLeases struct {
 // lease reports whether the kernel may cache the attributes of a remote file that thread tid has
 // requested.
 func (f *fileSystem) lease(n *node, tid uint32) bool {
-	if f.notify == nil || !f.writeback.mustRehydrate(n) || f.writeback.full() || f.aborts.Pending(n.id) {
+	if f.notify == nil || !f.writeback.mustRehydrate(n) || f.writeback.full() || f.watchesStat(n) {
 		return false
 	}
 	// Record the lease before deciding whether to grant it. If it is revoked in between, the kernel

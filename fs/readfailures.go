@@ -16,8 +16,8 @@ const unavailableMaxGap = 30 * time.Second
 
 // readFailures counts failed reads. It is safe for concurrent use.
 type readFailures struct {
-	mu                           sync.Mutex // guards the fields below
-	all, unavailable, unreadable failureSeries
+	mu                                    sync.Mutex // guards the fields below
+	all, unavailable, unreadable, blocked failureSeries
 }
 
 type failureSeries struct {
@@ -61,6 +61,13 @@ func (r *readFailures) record(n *node, err error, now time.Time) {
 	}
 }
 
+// recordBlocked records a read whose thread waits for unreadable data.
+func (r *readFailures) recordBlocked(n *node, err error, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocked.add(n, err, now, unavailableMaxGap)
+}
+
 // ReadFailures returns a summary of the failed reads of evicted data.
 func (s *Server) ReadFailures() status.FailedReads {
 	r := &s.fs.readFailures
@@ -68,12 +75,13 @@ func (s *Server) ReadFailures() status.FailedReads {
 	all := r.all
 	unavailable := r.unavailable
 	unreadable := r.unreadable
+	blocked := r.blocked
 	r.mu.Unlock()
 
 	last := s.fs.describe(all)
 	return status.FailedReads{
 		Reads: last.Reads, Since: last.Since, Last: last.Last, File: last.File, Error: last.Error,
-		Unavailable: s.fs.describe(unavailable), Unreadable: s.fs.describe(unreadable),
+		Unavailable: s.fs.describe(unavailable), Unreadable: s.fs.describe(unreadable), Blocked: s.fs.describe(blocked),
 	}
 }
 

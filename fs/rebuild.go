@@ -55,6 +55,9 @@ func (f *fileSystem) finishRebuild() {
 	}
 	for _, o := range f.handles.all() {
 		f.handles.adjustDescriptors(o.node)
+		if o.writes() && isRemote(o.node.file) {
+			f.switcher.check(o.node)
+		}
 		if f.writeback.mustRehydrate(o.node) { // the previous daemon may have let the kernel cache the attributes
 			f.refreshAttributes(o.node)
 		}

@@ -11,6 +11,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/clock"
+	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -50,6 +53,7 @@ const (
 // timeouts. No other lock is acquired while mu is held.
 type remoteWrites struct {
 	conn             *connection
+	cold             *coldread.Policy
 	writebackTimeout time.Duration // see the constant writebackTimeout
 	running          sync.WaitGroup
 
@@ -110,12 +114,19 @@ func needsRehydration(s volume.State) bool {
 }
 
 // rehydrate waits until a file is local or the request times out. The rehydration continues after a
-// timeout.
+// timeout. Kafka's requests also wait for a lost object.
 func (w *remoteWrites) rehydrate(req *request, file *volume.File) error {
-	if !needsRehydration(file.State()) {
-		return nil
+	for attempt := 0; needsRehydration(file.State()); attempt++ {
+		err := w.join(req, file)
+		isLost := coldread.IsFinal(err) || objstore.IsDamaged(err)
+		if !isLost || req.writeback || !w.cold.ChangeMustWait(req.pid) {
+			return err
+		}
+		if !clock.Sleep(req, clock.Backoff(time.Second, time.Minute, attempt)) {
+			return req.Err()
+		}
 	}
-	return w.join(req, file)
+	return nil
 }
 
 // rehydrateForWrite is like rehydrate, for a WRITE. A write-back keeps waiting for as long as data

@@ -69,6 +69,16 @@ func (c *connection) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *
 	return c.request(interrupted, in.Pid)
 }
 
+// readRequest is like requestOf, for a READ of a remote file.
+func (c *connection) readRequest(interrupted <-chan struct{}, in *fuse.ReadIn, o *openFile) *request {
+	r := c.requestOf(interrupted, &in.InHeader)
+	r.direct = in.ReadFlags&readLockOwner != 0
+	r.Context = coldread.WithOrigin(c.base, coldread.Origin{
+		Thread: in.Pid, File: o.node.id, Off: int64(in.Offset), Writable: o.writes(), Direct: r.direct, Queued: isQueued(in, o),
+	})
+	return r
+}
+
 func alreadyInterrupted() <-chan struct{} {
 	closed := make(chan struct{})
 	close(closed)

@@ -78,6 +78,9 @@ type Options struct {
 	KeepWrites time.Duration
 	// LowMemory makes reads that wait for the store use less memory, at the cost of CPU time.
 	LowMemory bool
+	// SetDirect is like pagecache.Flusher.SetDirect. It may be nil, and Kafka then reads evicted segments
+	// through the page cache.
+	SetDirect func(ctx context.Context, pid int, direct map[uint64]bool) (missing []uint64, err error)
 	// Seeder is told about the broker's new directories. It may be nil.
 	Seeder seed.Automatic
 
@@ -242,6 +245,7 @@ func (s *Server) finish() {
 	})
 	background.Go(func() { s.maintainLimit(time.Tick(limitPoll)) })
 	background.Go(s.resizeQueue)
+	background.Go(func() { s.fs.switcher.run(s.fs.conn.base) })
 	background.Go(s.refreshAfterTakeover)
 	if s.fs.sessionTable.Takeovers() > 0 {
 		background.Go(s.fs.finishRebuild)

@@ -107,6 +107,7 @@ var figures = []figure{
 	{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", func(s *status.Status) float64 { return float64(s.UploadLagBytes) }},
 	{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", func(s *status.Status) float64 { return s.UploadOldestSeconds }},
 	{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", unstoredSeconds},
+	{"tierfs_late_sends", "Kafka's sends that wait for their data, while their network thread serves other connections.", func(s *status.Status) float64 { return float64(s.LateSends) }},
 	{"tierfs_tombstones", "Uploaded segments that wait for their deletion from the store.", func(s *status.Status) float64 { return float64(s.Tombstones) }},
 	{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", func(s *status.Status) float64 { return zeroOrOne(s.Owner) }},
 	{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. Lower is better: 1 if all replicas use the same objects, 0 if nothing was measured.", func(s *status.Status) float64 { return s.Shared.Ratio }},
@@ -130,7 +131,7 @@ var backupFigures = []figure{
 // FUSE requests.
 var (
 	descFuseRequests  = desc{"tierfs_fuse_requests_total", "FUSE requests from the kernel, by operation.", []string{"op"}}
-	descDeferredSends = desc{"tierfs_deferred_sends_total", "Reads that tierfs failed on purpose to free a Kafka network thread. The consumer reconnects.", nil}
+	descDeferredSends = desc{"tierfs_deferred_sends_total", "Reads that tierfs failed on purpose to free a Kafka network thread, as under TLS before Kafka 4.5. The consumer reconnects.", nil}
 	descFuseSeconds   = desc{"tierfs_fuse_request_seconds", "Latency of FUSE requests, by operation.", []string{"op"}}
 	descTakeovers     = desc{"tierfs_takeovers_total", "Takeovers of the mount by a new daemon.", nil}
 )

@@ -1,5 +1,5 @@
-// Package pagecache acts on the page cache of the daemon's own mount: it syncs and writes files, drops cached
-// pages and restores read-ahead. A helper process makes these system calls, because a daemon that
+// Package pagecache acts on the page cache of the daemon's own mount: it syncs and writes files, and makes
+// Kafka read past that cache. A helper process makes these system calls, because a daemon that
 // waits for its own mount cannot be killed. The helper has no descriptor of the daemon.
 package pagecache
 
@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"sync"
@@ -31,10 +30,7 @@ type Flusher struct {
 	mountpoint string
 	environ    []string
 
-	inUse      chan struct{} // has one element while a request runs, and between Pause and Resume
-	recoveries recoveries
-	cancel     context.CancelFunc
-	background sync.WaitGroup
+	inUse chan struct{} // has one element while a request runs, and between Pause and Resume
 
 	mu        sync.Mutex // guards the process
 	cmd       *exec.Cmd
@@ -44,21 +40,12 @@ type Flusher struct {
 }
 
 // New returns a flusher whose helper has the environment environ. The caller must close it.
-func New(mountpoint string, environ []string, log *slog.Logger) *Flusher {
-	ctx, cancel := context.WithCancel(context.Background())
-	f := &Flusher{
-		mountpoint: mountpoint, environ: environ,
-		inUse: make(chan struct{}, 1), cancel: cancel,
-		recoveries: recoveries{wake: make(chan struct{}, 1), queued: map[descriptor]recoverFile{}},
-	}
-	f.background.Go(func() { f.recoverQueued(ctx, log) })
-	return f
+func New(mountpoint string, environ []string) *Flusher {
+	return &Flusher{mountpoint: mountpoint, environ: environ, inUse: make(chan struct{}, 1)}
 }
 
-// Close discards queued recoveries and kills the helper.
+// Close kills the helper.
 func (f *Flusher) Close() error {
-	f.cancel()
-	f.background.Wait()
 	f.stop()
 	return nil
 }
@@ -66,7 +53,7 @@ func (f *Flusher) Close() error {
 // Flush returns when all pages of a file that were dirty at the time of the call are in its backing
 // file, and the backing file is synced. path is relative to the mount point.
 func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
-	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode}}); err != nil {
+	if _, err := f.run(ctx, request{Sync: &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode}}); err != nil {
 		return fmt.Errorf("flush %s: %w", path, err)
 	}
 	return nil
@@ -77,7 +64,7 @@ func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
 // reach the backing file only after WriteBack has returned.
 func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) error {
 	file := &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode, OnlyWriteBack: true}
-	if err := f.run(ctx, request{Sync: file}); err != nil {
+	if _, err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("write back %s: %w", path, err)
 	}
 	return nil
@@ -86,7 +73,7 @@ func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) erro
 // Resize truncates or extends a file to a positive size, and then flushes it.
 func (f *Flusher) Resize(ctx context.Context, path string, inode uint64, size int64) error {
 	file := &syncFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Inode: inode, Size: size}
-	if err := f.run(ctx, request{Sync: file}); err != nil {
+	if _, err := f.run(ctx, request{Sync: file}); err != nil {
 		return fmt.Errorf("resize %s: %w", path, err)
 	}
 	return nil
@@ -96,32 +83,34 @@ func (f *Flusher) Resize(ctx context.Context, path string, inode uint64, size in
 // mode of like.
 func (f *Flusher) WriteFile(ctx context.Context, path string, content []byte, like *unix.Stat_t) error {
 	file := &writeFile{Mountpoint: []byte(f.mountpoint), Path: []byte(path), Content: content, UID: like.Uid, GID: like.Gid, Mode: like.Mode}
-	if err := f.run(ctx, request{Write: file}); err != nil {
+	if _, err := f.run(ctx, request{Write: file}); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }
 
 // run has the helper carry out one request.
-func (f *Flusher) run(ctx context.Context, r request) error {
+func (f *Flusher) run(ctx context.Context, r request) (response, error) {
 	select {
 	case f.inUse <- struct{}{}:
 	case <-ctx.Done():
-		return ctx.Err()
+		return response{}, ctx.Err()
 	}
 	defer func() { <-f.inUse }()
 	if err := f.start(); err != nil {
-		return err
+		return response{}, err
 	}
-	result := make(chan error, 1)
-	go func() { result <- f.exchange(r) }()
+
+	var result response
+	done := make(chan error, 1)
+	go func() { done <- f.exchange(r, &result) }()
 	select {
-	case err := <-result:
-		return err
+	case err := <-done:
+		return result, err
 	case <-ctx.Done():
 		f.stop() // ends exchange
-		<-result
-		return ctx.Err()
+		<-done
+		return response{}, ctx.Err()
 	}
 }
 
@@ -171,8 +160,7 @@ func (f *Flusher) start() error {
 }
 
 // exchange sends a request and reads its response.
-func (f *Flusher) exchange(r request) error {
-	var result response
+func (f *Flusher) exchange(r request, result *response) error {
 	line, err := json.Marshal(r)
 	if err == nil {
 		_, err = f.stdin.Write(append(line, '\n'))
@@ -181,7 +169,7 @@ func (f *Flusher) exchange(r request) error {
 		line, err = f.responses.ReadBytes('\n')
 	}
 	if err == nil {
-		err = json.Unmarshal(line, &result)
+		err = json.Unmarshal(line, result)
 	}
 	if err != nil {
 		f.stop()

@@ -14,11 +14,11 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 )
 
-// request asks for a sync, a write or a recovery.
+// request asks for a sync, a write or a switch of descriptors.
 type request struct {
-	Sync    *syncFile    `json:"sync,omitempty"`
-	Write   *writeFile   `json:"write,omitempty"`
-	Recover *recoverFile `json:"recover,omitempty"`
+	Sync   *syncFile  `json:"sync,omitempty"`
+	Write  *writeFile `json:"write,omitempty"`
+	Direct *setDirect `json:"direct,omitempty"`
 }
 
 // syncFile names a file of the mount. The paths are bytes, because a JSON string must be valid UTF-8.
@@ -42,23 +42,17 @@ type writeFile struct {
 	Mode       uint32 `json:"mode"`
 }
 
-// recoverFile names a descriptor of another process, and a byte range of its file.
-type recoverFile struct {
-	PID    int   `json:"pid"`
-	FD     int   `json:"fd"`
-	Off    int64 `json:"off"`
-	Length int64 `json:"length"`
-}
-
 // response has an empty Error after a success.
 type response struct {
-	Error string `json:"error"`
+	Error   string   `json:"error"`
+	Missing []uint64 `json:"missing,omitempty"` // see Flusher.SetDirect
 }
 
 // Serve is the helper process. It answers each request on in until in ends.
 func Serve(in io.Reader, out io.Writer) error {
 	requests := json.NewDecoder(in)
 	responses := json.NewEncoder(out)
+	var known descriptors
 	for {
 		var r request
 		if err := requests.Decode(&r); errors.Is(err, io.EOF) {
@@ -66,8 +60,9 @@ func Serve(in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
-		var result response
-		if err := r.do(); err != nil {
+		missing, err := r.do(&known)
+		result := response{Missing: missing}
+		if err != nil {
 			result.Error = err.Error()
 		}
 		if err := responses.Encode(result); err != nil {
@@ -77,36 +72,16 @@ func Serve(in io.Reader, out io.Writer) error {
 }
 
 // do carries out the request. It keeps nothing open, because that would keep the mount busy.
-func (r request) do() error {
+func (r request) do(known *descriptors) (missing []uint64, _ error) {
 	switch {
 	case r.Sync != nil:
-		return r.Sync.do()
+		return nil, r.Sync.do()
 	case r.Write != nil:
-		return r.Write.do()
-	case r.Recover != nil:
-		return r.Recover.do()
+		return nil, r.Write.do()
+	case r.Direct != nil:
+		return known.apply(*r.Direct)
 	}
-	return errors.New("empty request")
-}
-
-// do gives advice on a duplicate of the descriptor: the size of the read-ahead belongs to the open
-// file, so a new open would not help.
-func (r recoverFile) do() error {
-	process, err := unix.PidfdOpen(r.PID, 0)
-	if err != nil {
-		return os.NewSyscallError("pidfd_open", err)
-	}
-	defer unix.Close(process)
-	fd, err := unix.PidfdGetfd(process, r.FD, 0)
-	if err != nil {
-		return os.NewSyscallError("pidfd_getfd", err)
-	}
-	defer unix.Close(fd)
-	err = unix.Fadvise(fd, 0, 0, unix.FADV_NORMAL)
-	if err == nil && r.Length > 0 {
-		err = unix.Fadvise(fd, r.Off, r.Length, unix.FADV_DONTNEED)
-	}
-	return os.NewSyscallError("fadvise", err)
+	return nil, errors.New("empty request")
 }
 
 func (r syncFile) do() error {

@@ -2,7 +2,6 @@ package coldread
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/fs/session"
-	"github.com/tierfs/tierfs/internal/linux"
 )
 
 const (
@@ -25,11 +23,9 @@ const (
 	// pollWithin is the time within which a network thread is seen in its poll call. Other threads
 	// are never seen in one.
 	pollWithin = 30 * time.Second
-	// settleTime is how long a thread may take to go to sleep after it has made a request.
-	settleTime = time.Second
 )
 
-// Aborts make Kafka close a TLS connection after a read has failed.
+// Aborts make a Kafka before 4.5 close a TLS connection after a read has failed.
 //
 // If the read was not the first of a call to SslTransportLayer.transferFrom, that method swallows
 // the error, and its next call sends the stale content of its buffer as file data. Only the
@@ -60,7 +56,7 @@ type AbortTable interface {
 }
 
 // Resume continues the aborts of the previous daemon, and saves later ones in the table. The caller must
-// call it before it serves a request. ctx is as for ReadFailed.
+// call it before it serves a request. ctx is as for Begin.
 func (a *Aborts) Resume(ctx context.Context, table AbortTable) {
 	inherited := table.Aborts()
 	for _, abort := range inherited {
@@ -72,41 +68,12 @@ func (a *Aborts) Resume(ctx context.Context, table AbortTable) {
 	}
 }
 
-// FailedRead is a READ that is about to be answered with an error.
-type FailedRead struct {
-	Thread uint32
-	File   uint64
-	Off    int64
-	Size   int
-	Err    error
-}
-
-// underTLS reports whether a send on a TLS connection may be waiting for the READ.
-func (r FailedRead) underTLS() bool {
-	switch c := settledCall(r.Thread, abortPoll); c.kind {
-	case unknownCall: // the thread may be about to sleep in a read
-		return !errors.Is(r.Err, ErrReadAhead)
-	case lookupCall: // the end of a send can have the size of a header
-		return errors.Is(r.Err, errSend)
-	case sendCall, shortCall:
-		return c.off >= 0 && c.overlaps(r.Off, r.Size)
-	}
-	return false
-}
-
-// ReadFailed begins an abort if the READ may belong to a send on a TLS connection. serves
-// recognizes Kafka's threads by name. If ReadFailed returns true, the caller must invalidate the
+// Begin begins an abort before a READ of a thread fails: see [Abort]. The caller must invalidate the
 // kernel's cached attributes of the file before it fails the READ, and keep them invalid while
 // Pending is true. When ctx is done, the abort is left to the next daemon.
-func (a *Aborts) ReadFailed(ctx context.Context, serves func(name string) bool, r FailedRead) bool {
-	tid := r.Thread
-	file := r.File
-	if tid == 0 || !serves(linux.ThreadName(tid)) || !r.underTLS() {
-		return false
-	}
+func (a *Aborts) Begin(ctx context.Context, tid uint32, file uint64) {
 	a.count(tid, file, 1)
 	a.watch(ctx, tid, file)
-	return true
 }
 
 // watch ends an abort in the background when the thread's connection is closed.
@@ -170,21 +137,12 @@ func (a *Aborts) Refuses(tid uint32, file uint64) bool {
 	if aborts == 0 {
 		return false
 	}
-	c := settledCall(tid, settleTime)
+	c := settledCall(callOf, tid, settleTime)
 	return c.kind == unknownCall || (c.kind != hiddenCall && !c.readsFile() && c.hasDescriptor())
 }
 
 // Wait returns when all aborts have ended or have been left to the next daemon.
 func (a *Aborts) Wait() { a.watchers.Wait() }
-
-// settledCall is like callOf, but waits for up to limit while the thread is running.
-func settledCall(tid uint32, limit time.Duration) call {
-	for deadline := time.Now().Add(limit); ; time.Sleep(abortPoll / 8) {
-		if c := callOf(tid); c.kind != unknownCall || time.Now().After(deadline) {
-			return c
-		}
-	}
-}
 
 // awaitWriters returns when each connection that thread tid polls for writing has stopped writing.
 func awaitWriters(ctx context.Context, tid uint32) {

@@ -1,6 +1,7 @@
 package coldread
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 )
@@ -11,6 +12,10 @@ const BacklogShare = 512
 
 // ErrBacklog is the error of a READ beyond the limit of a [Backlog].
 var ErrBacklog = fmt.Errorf("%w while the kernel's request queue is full of waiting reads", ErrUnavailable)
+
+// ErrReadAhead accompanies ErrBacklog for read-ahead. The reader does not see the error, because the
+// kernel requests each page again when it is needed.
+var ErrReadAhead = errors.New("read-ahead was canceled")
 
 // A Backlog counts the waiting READs whose number no slot limits: those of other programs, and queued
 // ones. The methods are safe for concurrent use.

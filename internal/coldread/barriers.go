@@ -3,176 +3,170 @@ package coldread
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
-// A failed lookup affects only its partition. A failed walk (walks.go) or send of a share group fails the
-// whole fetch, after Kafka has acquired the records of its other partitions, which may be local
-// (ShareFetchUtils.processFetchResponse). That costs each of them a delivery, and Kafka archives a record
-// after five. In a partly cached segment every retry would fail in the same way.
+// A failed lookup affects only its partition. Any later step of a fetch costs more:
 //
-// A barrier moves the failure into the lookup. A READ of a fetch that lies before the hole, which is the
-// page that has failed, first waits for the hole, even if its own bytes are cached. The pages before the
-// hole are dropped from the page cache, so that the lookup reaches tierfs.
+//   - A failed send closes the connection, with the records of all other partitions. A TLS send of Kafka 4.5
+//     cannot be ended at all, so each retry of its client would leave another one behind.
+//   - A failed walk (runs.go) or send of a share group costs a delivery for every record that the fetch has
+//     acquired, also in local partitions (ShareFetchUtils.processFetchResponse). Kafka archives a record
+//     after five.
+//
+// In a partly cached segment, every retry would fail in the same way. A barrier moves the failure into
+// the lookup: a read of a batch header before the hole, which is the range that has failed, first waits
+// for the hole, even if its own bytes are cached.
 //
 //	what has failed                    the barrier covers
+//	a send                             the send up to the hole
+//	a later header of a chain          the chain, which may be the first walk of its partition
 //	a fetch of a walked partition      the segment up to the hole
-//	a later header of a run            the run, which for an ordinary consumer is only its own lookup
-//	the first header of a run          nothing, but the dropped pages reveal a walk in the retry
 //	any fetch, while the store is      all segments of the walked partitions, up to their last byte that
 //	unavailable                        is not cached
-//
-// A retry can thus fail in its walk again. It has other records, because those of the first attempt stay
-// locked for 30 s.
 
 const (
-	// barrierTTL is how long a barrier lasts without a READ that it stops. That is the longest time between
-	// two fetches with the default max.poll.interval.ms.
-	barrierTTL = 5 * time.Minute
+	// walkTTL is how long a partition counts as walked, and how long its barriers last without a READ that
+	// they stop. That is the longest time between two fetches with the default max.poll.interval.ms.
+	walkTTL = 5 * time.Minute
 	// maxBarriers is the number of barriers that are remembered for one segment.
-	maxBarriers = 16
+	maxBarriers = 256
 )
 
-// barrier stops the READs of fetches between from and hole, until the page at hole can be read.
+// barrier stops the lookups from an offset up to the end of the hole, until the hole can be read.
 type barrier struct {
-	from, hole int64
-	used       time.Time
+	from         int64
+	hole         span
+	since, until time.Time
 }
 
 // addBarrier adds a barrier, or extends the one with the same hole.
-func (s *Segment) addBarrier(from, hole int64) {
+func (s *Segment) addBarrier(added barrier) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	for i := range s.barriers {
-		if b := &s.barriers[i]; b.hole == hole {
-			b.from = min(b.from, from)
-			b.used = time.Now()
+		if b := &s.barriers[i]; b.hole == added.hole {
+			b.from = min(b.from, added.from)
+			b.until = added.until
 			return
 		}
 	}
-	older := s.barriers[:min(len(s.barriers), maxBarriers-1)]
-	s.barriers = append([]barrier{{from, hole, time.Now()}}, older...)
+	s.barriers = append(s.barriers[max(0, len(s.barriers)+1-maxBarriers):], added)
 }
 
-func (s *Segment) removeBarrier(hole int64) {
+func (s *Segment) removeBarrier(hole span) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.barriers = slices.DeleteFunc(s.barriers, func(b barrier) bool { return b.hole == hole })
 }
 
-// holeAfter returns the hole of a barrier that covers a part of a READ.
-func (s *Segment) holeAfter(off int64, size int) (hole int64, found bool) {
+// barrierAt returns a barrier that covers an offset.
+func (s *Segment) barrierAt(off int64) (_ barrier, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.barriers = slices.DeleteFunc(s.barriers, func(b barrier) bool { return time.Since(b.used) > barrierTTL })
+	s.barriers = slices.DeleteFunc(s.barriers, func(b barrier) bool { return time.Now().After(b.until) })
 	for _, b := range s.barriers {
-		if b.from < off+int64(size) && off < b.hole {
-			return b.hole, true
+		if b.from <= off && off < b.hole.end() {
+			return b, true
 		}
 	}
-	return 0, false
+	return barrier{}, false
 }
 
-// passBarriers waits for the holes of all barriers that cover a READ, if the READ belongs to a fetch.
-func (p *Policy) passBarriers(ctx context.Context, tid uint32, r Request) error {
+// passBarriers waits for the holes of all barriers that cover a read of a batch header.
+func (p *Policy) passBarriers(ctx context.Context, o Origin, r Request) error {
 	for {
-		hole, found := r.Segment.holeAfter(r.Off, len(r.Buf))
+		b, found := r.Segment.barrierAt(r.Off)
 		isSuspended := !found && p.walks.suspended.Load() && p.walks.has(r.Partition)
 		if isSuspended {
-			hole = p.opt.Cache.LastMissing(r.Object) &^ int64(p.pageSize-1)
-			found = r.Off < hole
+			b = barrier{hole: span{p.opt.Cache.LastMissing(r.Object), 1}, since: time.Now()}
+			found = r.Off < b.hole.off
 		}
 		if !found {
 			return nil
 		}
 
-		read := &coldRead{Request: r, p: p, tid: tid}
-		read.observe()
-		if !read.mayBeFetch() || p.threads.callOf(tid).kind == otherCall { // an append can cause a READ too
+		read := &coldRead{Request: r, p: p, origin: o, position: position{start: r.Off}}
+		read.classify()
+		if read.plan.reader != lookupReader {
 			return nil
 		}
 
-		if err := read.awaitHole(ctx, hole); err != nil {
-			read.failed(hole, err)
+		read.facts.lateFor = time.Since(b.since)
+		read.get = func(ctx context.Context) error { return p.opt.Cache.Prefetch(ctx, r.Object, b.hole.off, b.hole.size) }
+		if err := read.lookup(ctx); err != nil {
+			if p.walks.has(r.Partition) {
+				read.failed(b.hole, err)
+			}
 			return err
 		}
-		r.Segment.removeBarrier(hole)
+
+		r.Segment.removeBarrier(b.hole)
 		if isSuspended {
 			p.walks.suspended.Store(false)
 		}
 	}
 }
 
-// awaitHole waits for the page at hole as if it were the READ's own.
-func (r *coldRead) awaitHole(ctx context.Context, hole int64) error {
-	page := make([]byte, min(int64(r.p.pageSize), r.Object.Size-hole))
-	if r.p.opt.Cache.TryReadAt(r.Object, page, hole) {
-		return nil
-	}
-
-	r.get = func(ctx context.Context) error {
-		_, err := r.p.opt.Cache.Lookup(ctx, r.Object, page, hole)
-		return err
-	}
-	return r.run(ctx)
-}
-
-// mayBeFetch reports whether the READ comes from a running Kafka, and from a thread that retries.
-func (r *coldRead) mayBeFetch() bool {
-	f := r.facts
-	isKafka := f.rules != nil && f.rules.ReadsOneByOne() && f.owner == brokerProcess
-	return isKafka && !f.neverRetries && f.startup == excluded
-}
-
-// failed records that the READ has failed with err because of the page at hole.
-func (r *coldRead) failed(hole int64, err error) {
+// failed records that a READ of a fetch has failed with err because of the hole.
+func (r *coldRead) failed(hole span, err error) {
 	p := r.p
-	isHidden := r.isReadAhead()
-	if p.largeFolios && len(r.Buf) > p.pageSize {
-		r.Segment.failedFolios.add(r.Off, len(r.Buf))
-	}
-	if isHidden || !r.mayBeFetch() {
-		return
+	if errors.Is(err, ErrUnavailable) && !p.storeResponds(r.Object.Key) {
+		p.walks.suspended.Store(true)
 	}
 
-	// The broker sees the error only if it waits for these pages.
-	r.call = p.threads.callOf(r.tid)
-	if !r.call.readsFile() || !r.call.overlaps(r.Off, len(r.Buf)) {
-		return
-	}
-	if errors.Is(err, ErrUnavailable) && !p.storeResponds() {
-		p.suspendWalks()
+	now := time.Now()
+	b := barrier{from: r.position.start, hole: hole, since: r.began, until: now.Add(retryWithin)}
+	if b.since.IsZero() { // the failure was remembered
+		b.since = now
 	}
 
-	from := r.Segment.endRun(r.tid, r.Off)
 	switch {
 	case p.walks.has(r.Partition):
-		from = 0
-	case !r.call.readsHeader():
+		p.walks.add(r.Partition) // no walk renews the mark while the lookups fail
+		b.from, b.until = 0, now.Add(walkTTL)
+	case errors.Is(err, ErrSendDeferred): // its retry must not fail: see awaitSend
+		return
+	case r.plan.reader == lookupReader && b.from == hole.off:
 		return
 	}
-
-	if from < hole {
-		r.Segment.addBarrier(from, hole)
-	}
-	if drop := max(0, min(from, r.Off-largestSend)); drop < hole {
-		r.recoverFile(drop, hole-drop)
-	}
+	r.Segment.addBarrier(b)
 }
 
-// suspendWalks puts a barrier before the uncached data of all walked partitions. Each of them would otherwise
-// fail a fetch of its own when its group reaches that data, and several of those can include the same record.
-func (p *Policy) suspendWalks() {
-	if p.walks.suspended.Swap(true) || p.opt.Recover == nil {
-		return
-	}
+// walks are the partitions in which the daemon has recently seen a walk.
+type walks struct {
+	// suspended is set from the first failed fetch of an outage until a walked partition has got data again.
+	// Each of them would otherwise fail a fetch of its own when its group reaches uncached data, and several
+	// of those fetches can include the same record.
+	suspended atomic.Bool
 
-	for _, file := range p.walks.allFiles() {
-		if p.threads.inodeOf(file.pid, file.fd) == file.inode { // the broker may have reused the descriptor
-			p.opt.Recover(int(file.pid), int(file.fd), 0, file.size)
-		}
+	mu     sync.Mutex // guards the following fields; a leaf lock
+	last   map[linux.Handle]time.Time
+	pruned time.Time
+}
+
+func (w *walks) add(partition linux.Handle) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	now := time.Now()
+	if now.Sub(w.pruned) > walkTTL {
+		maps.DeleteFunc(w.last, func(_ linux.Handle, at time.Time) bool { return now.Sub(at) > walkTTL })
+		w.pruned = now
 	}
+	w.last[partition] = now
+}
+
+func (w *walks) has(partition linux.Handle) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.last[partition]) <= walkTTL
 }

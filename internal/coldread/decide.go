@@ -30,12 +30,11 @@ type facts struct {
 
 	// These fields describe the READ.
 	step           fetchStep
-	queued         bool          // see WithQueued
+	queued         bool          // see Origin.Queued
 	budget         time.Duration // what the thread has left of its budget for sends
-	sendsFail      bool          // a send of the segment has recently failed
+	lateFor        time.Duration // how long the fetch that a lookup retries has already waited
 	ringLimit      time.Duration // how long the thread's io_uring can spare its last worker, or 0
 	lookupsTimeOut bool          // a lookup has recently timed out
-	handlerWaits   bool          // a request handler waits in the kernel for the same pages
 }
 
 // reader is a row of the table in the package comment.
@@ -43,7 +42,9 @@ type reader uint8
 
 const (
 	brokerReader     reader = iota // any other thread of the broker, or an unidentified thread
-	sendReader                     // Kafka's send, or read-ahead that is treated like one
+	sendReader                     // Kafka's send, if it blocks its thread
+	lateReader                     // the goroutine that waits for a send that gets EAGAIN
+	checkReader                    // Kafka's scheduler
 	essentialReader                // a startup, or a thread that never retries
 	startupReader                  // possibly a startup
 	lookupReader                   // Kafka's lookup
@@ -65,12 +66,10 @@ const (
 type guard uint8
 
 const (
-	noGuard      guard = iota
-	guardLookup        // as guardPages, but only while the store does not deliver
-	guardSenders       // network threads that wait for the same pages
-	guardPages         // those, and too many request handlers that wait for the same pages
-	guardSlots         // as guardPages, and the reads that need this one's borrowed slot
-	guardRing          // the workers of the thread's io_uring
+	noGuard     guard = iota
+	guardLookup       // none, but the read notices a shortage of request handlers
+	guardSlots        // the reads that need this one's borrowed slot
+	guardRing         // the workers of the thread's io_uring
 )
 
 // plan says how a read waits. Its limits count from the beginning of the wait.
@@ -97,7 +96,14 @@ func decide(f facts) plan {
 
 	switch {
 	case f.step == sendStep:
-		return sendPlan(f)
+		return plan{reader: sendReader, delivering: max(f.budget, minWait), silent: minWait, silence: kafkaSilence(f.short)}
+
+	case f.step == lateStep:
+		// The client is about to give up after retryWithin, and its retry must not find the way open.
+		return plan{reader: lateReader, delivering: retryWithin, silent: minWait, silence: max(unavailableAfter, kafkaSilence(f.short))}
+
+	case f.step == checkStep:
+		return plan{reader: checkReader, delivering: short, silent: short}
 
 	case f.step == beforeSendStep:
 		return plan{reader: beforeSendReader, guard: guardSlots, delivering: f.budget, silent: f.budget}
@@ -117,13 +123,10 @@ func decide(f facts) plan {
 	case f.queued && f.owner == unidentified && f.rules != nil && f.rules.ReadsOneByOne():
 		return programPlan(f) // Kafka does not use O_DIRECT
 
-	case f.step == readAheadStep:
-		return sendPlan(f)
-
 	case f.step == lookupStep:
-		withSlot := f.timeout
+		withSlot := f.timeout - f.lateFor
 		if f.lookupsTimeOut {
-			withSlot = min(f.budget, f.timeout)
+			withSlot = min(f.budget, withSlot)
 		}
 		return plan{
 			reader: lookupReader, priority: urgent, guard: guardLookup,
@@ -140,26 +143,11 @@ func decide(f facts) plan {
 	}
 }
 
-// sendPlan is the part of decide for a READ that waits within its thread's budget.
-func sendPlan(f facts) plan {
-	p := plan{reader: sendReader, delivering: max(f.budget, minWait), silent: minWait, silence: kafkaSilence(f.short)}
-
-	// The wait of another network thread for the same pages is not charged to that thread's budget.
-	// Once sends fail, its producers could therefore wait for the budgets of all threads in turn.
-	if f.sendsFail && f.budget > 0 {
-		p.guard = guardSenders
-	}
-	return p
-}
-
 // programPlan is the part of decide for a process that is not the broker.
 func programPlan(f facts) plan {
-	p := plan{reader: programReader, priority: low, guard: f.guard(), delivering: noLimit, silent: f.timeout, silence: f.timeout}
-	if f.timeoutSet || f.handlerWaits {
+	p := plan{reader: programReader, priority: low, delivering: noLimit, silent: f.timeout, silence: f.timeout}
+	if f.timeoutSet {
 		p.delivering = f.timeout
-	}
-	if f.handlerWaits {
-		p.priority = normal
 	}
 
 	// Iggy reads its first segment before it opens any, and its program may have been renamed. While no
@@ -170,15 +158,9 @@ func programPlan(f facts) plan {
 	return p
 }
 
-// guard returns the threads that an ordinary read may block. A queued read locks no pages and occupies
-// no worker.
+// guard returns the threads that an ordinary read may block. A queued read occupies no worker.
 func (f facts) guard() guard {
-	switch {
-	case f.rules == nil || f.queued:
-		return noGuard
-	case f.rules.ReadsOneByOne():
-		return guardPages
-	case f.rules.UsesRing() && f.owner == brokerProcess:
+	if f.rules != nil && f.rules.UsesRing() && f.owner == brokerProcess && !f.queued {
 		return guardRing
 	}
 	return noGuard

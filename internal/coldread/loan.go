@@ -35,7 +35,7 @@ func WithLoan(ctx context.Context, buf []byte) (context.Context, *Loan) {
 func (p *Policy) loanFor(ctx context.Context, r Request) *Loan {
 	loan, _ := ctx.Value(loanKey{}).(*Loan)
 	isForRead := loan != nil && len(loan.buf) == len(r.Buf) && &loan.buf[0] == &r.Buf[0]
-	if !isForRead || loan.Data != nil || p.opt.Lender == nil || r.mayBeFailedFolio() {
+	if !isForRead || loan.Data != nil || p.opt.Lender == nil {
 		return nil
 	}
 	return loan

@@ -127,6 +127,8 @@ func (p *Policy) BrokerPID() int {
 	}
 
 	slices.SortFunc(running, func(a, b process) int { return cmp.Compare(a.started, b.started) })
-	jvm := slices.IndexFunc(running, func(one process) bool { return linux.ThreadName(one.pid) == "java" })
+	jvm := slices.IndexFunc(running, isJVM)
 	return int(running[max(jvm, 0)].pid)
 }
+
+func isJVM(p process) bool { return linux.ThreadName(p.pid) == "java" }

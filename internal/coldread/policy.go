@@ -1,22 +1,18 @@
 package coldread
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/metrics/alert"
 )
 
 // Reads return these errors. Test for them with errors.Is.
@@ -55,8 +51,9 @@ type Cache interface {
 	LastMissing(o chunkcache.Object) int64
 	// Throttled reports whether the bandwidth limit is delaying a download.
 	Throttled() bool
-	// StoreResponds returns false if the store has delivered nothing for about the given time.
-	StoreResponds(timeout time.Duration) bool
+	// StoreResponds returns false if the store has delivered nothing for about the given time, unless only
+	// one other object than that of key is affected. An empty key stands for all objects.
+	StoreResponds(key string, timeout time.Duration) bool
 }
 
 // Options configure a policy.
@@ -86,15 +83,9 @@ type Options struct {
 	PrefetchTargets func(find func() []chunkcache.PrefetchTarget)
 	// Lender is the same cache as Cache, or nil.
 	Lender Lender
-	// Recover is called after a read of a broker's descriptor has failed. It restores the
-	// descriptor's read-ahead, which the kernel divides by four at each error, and drops length
-	// bytes at off from the page cache. It must not block, and may be nil.
-	Recover func(pid, fd int, off, length int64)
 
 	// Startups preserves for the next daemon which brokers are starting. It may be nil.
 	Startups StartupTable
-	// Log may be nil.
-	Log *slog.Logger
 }
 
 // Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
@@ -102,38 +93,52 @@ type Policy struct {
 	// Backlog is exported for READs that wait before they reach the policy.
 	Backlog *Backlog
 
-	opt         Options
-	blocked     atomic.Int64 // the slots that are taken
-	workers     workers
-	queues      queues
-	rounds      fetchRounds
-	startups    startups
-	pageSize    int
-	largeFolios bool
-	created     uint64 // when the policy was created, in clock ticks since boot
+	opt      Options
+	blocked  atomic.Int64 // the slots that are taken
+	workers  workers
+	queues   queues
+	rounds   fetchRounds
+	startups startups
+	pageSize int
+	created  uint64 // when the policy was created, in clock ticks since boot
 
 	// These fields are for Kafka's lookups and sends. See clients.go.
+	kafkas     kafkas
 	threads    threads
+	probes     probes
+	passes     passes
 	budgets    budgets
 	walks      walks
 	timedOut   atomic.Int64 // when a lookup last timed out, in Unix nanoseconds; see waitUnlessTimedOut
-	sendWaits  atomic.Int64 // the request handlers that wait for the records of a send
-	warnHidden rate.Sometimes
+	sendsBlock atomic.Bool  // a send has waited on its network thread; see send.go
+	sendWaits  atomic.Int64 // the request handlers that wait for the records of such a send
+
+	ctx        context.Context // of the downloads for late sends
+	cancel     context.CancelFunc
+	background sync.WaitGroup
 }
 
-// New returns a policy that resumes the startups saved in opt.Startups.
+// New returns a policy that resumes the startups saved in opt.Startups. The caller must close it.
 func New(opt Options) *Policy {
-	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
-	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}, pageSize: os.Getpagesize(), largeFolios: hasLargeFolios()}
-	p.Backlog = NewBacklog(func() bool { return p.opt.Cache.StoreResponds(unavailableAfter) })
-	p.warnHidden.Interval = alert.EventLifetime / 2
-	p.threads = threads{
-		callOf: callOf, inodeOf: inodeOf, listAll: p.servingThreads,
-		roles: map[uint32]role{}, reads: map[uint32]int{},
-	}
+	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}, pageSize: os.Getpagesize()}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.Backlog = NewBacklog(func() bool { return p.opt.Cache.StoreResponds("", unavailableAfter) })
+
+	p.kafkas = kafkas{inspect: inspectJars, byProcess: map[process]*kafka{}}
+	p.threads = threads{callOf: callOf, listAll: p.servingThreads, roles: map[uint32]role{}}
+	p.probes.files = map[uint32]uint64{}
+	p.passes.byThread = map[uint32]*pass{}
+	p.walks.last = map[linux.Handle]time.Time{}
+
 	p.created, _ = startTime(uint32(os.Getpid())) // this process is only slightly older than the policy
 	p.startups.inherit(opt.Startups)
 	return p
+}
+
+// Close ends the waits for late sends. No read may be in flight.
+func (p *Policy) Close() {
+	p.cancel()
+	p.background.Wait()
 }
 
 // Request is a read of len(Buf) bytes at Off of a remote segment.
@@ -156,63 +161,82 @@ type Request struct {
 	// IsOldest reports whether off is the start of the partition's oldest segment. The targets of
 	// Predict are then exact. It must be set if Predict is.
 	IsOldest func(off int64) bool
-	// Inode returns the file's inode number, or 0. It is called only under Kafka.
-	Inode func() uint64
 }
 
-// Read fills the request's buffer within the timeout of the thread that [WithCaller] names, or
+// Read fills the request's buffer within the timeout of the thread that [WithOrigin] names, or
 // fails as a whole. The error is [ErrUnavailable] if the store did not deliver the data in time.
-// The download continues after the read has timed out.
+// The download continues after the read has timed out. A thread may see an error only as
+// [Policy.Reply] says.
 //
 // The package comment has the limits.
 func (p *Policy) Read(ctx context.Context, r Request) error {
-	tid := Caller(ctx)
+	o := originOf(ctx)
+	tid := o.Thread
 	if isNamed(tid, p.opt.Deny) {
 		return ErrDenied
 	}
 	if p.mayBeHeader(r) {
 		p.rounds.noteRead(tid, r, time.Now())
 	}
-	p.noteWalk(tid, r)
-	if err := p.passBarriers(ctx, tid, r); err != nil {
-		return err
-	}
 
-	// A read of local bytes may be part of an append, so it never waits for a send.
+	// A read of local bytes may be part of an append, so it never waits for another range.
 	local := r.ReadLocal != nil && r.ReadLocal(r.Buf, r.Off)
-	awaitsSend := !local && p.sendMayBeLate(tid, r)
-	borrowed := !local && !awaitsSend && p.borrow(ctx, r)
-	cached := local || borrowed || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
-	if !cached || awaitsSend {
-		read := &coldRead{Request: r, p: p, tid: tid, cached: cached}
-		read.get = read.getBytes
-		if err := read.run(ctx); err != nil {
-			read.failed(r.Off, err)
+	isFetch := !local && o.Direct && !o.Queued
+	isHeader := isFetch && r.span().isHeader()
+	if isHeader {
+		if err := p.passBarriers(ctx, o, r); err != nil {
 			return err
 		}
 	}
 
-	if len(r.Buf) == p.pageSize {
-		p.resumeReadAhead(tid, r)
+	var at position
+	if isFetch {
+		at = r.Segment.notePosition(tid, r.span())
 	}
+	if at.isWalk && !layout.GivesUp(linux.ThreadName(tid)) {
+		p.walks.add(r.Partition)
+	}
+
+	cached := local || p.borrow(ctx, r) || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
+	if !cached || (isHeader && p.sendMayBeLate(r)) {
+		read := &coldRead{Request: r, p: p, origin: o, position: at, cached: cached}
+		read.get = read.getBytes
+		if err := read.run(ctx); err != nil {
+			return err
+		}
+	}
+
+	if isFetch && r.span().end() == r.Object.Size {
+		r.Segment.forgetRuns()
+	}
+	p.probes.end(tid, o.File)
 	p.startups.read(tid, len(r.Buf), time.Now())
-	p.budgets.earn(tid, sendCredit*time.Duration(len(r.Buf))/(1<<20))
+	if p.sendsBlock.Load() {
+		p.budgets.earn(tid, sendCredit*time.Duration(len(r.Buf))/(1<<20))
+	}
 	return nil
 }
 
 // Wait calls do, which makes another store request that read r depends on, under the timeout of r.
-// After an error that is not final, do may be called again with a new deadline.
+// After an error that is not final, do may be called again with a new deadline. A send that gets EAGAIN
+// has no time for a request, which is left to the lookup of the client's retry.
 func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) error) error {
 	openedBy := r.Segment.openedBy.Load()
-	isFolio := r.mayBeFailedFolio()
 	r.Segment = new(Segment) // omits the remembered failure, which do is meant to repair
-	if isFolio {
-		r.Segment.failedFolios.add(r.Off, len(r.Buf))
-	}
 	r.Segment.openedBy.Store(openedBy)
-	read := &coldRead{Request: r, p: p, tid: Caller(ctx), get: do}
+
+	read := &coldRead{Request: r, p: p, origin: originOf(ctx), get: do}
 	read.fetchFailed.Store(true) // the cache does not see whether the store responds to do
-	return read.run(ctx)
+	read.classify()
+	switch read.plan.reader {
+	case lateReader:
+		return ErrLate
+	case sendReader:
+		return read.send(ctx)
+	case lookupReader:
+		return read.lookup(ctx)
+	}
+	return read.serveOther(ctx)
 }
 
 // IsFinal reports whether an error in reading an object is permanent, so that waiting cannot help.

@@ -2,7 +2,6 @@ package coldread
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,19 +13,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/linux"
 )
-
-type callerKey struct{}
-
-// WithCaller returns a context that names the thread for which a read or another request is made.
-func WithCaller(ctx context.Context, tid uint32) context.Context {
-	return context.WithValue(ctx, callerKey{}, tid)
-}
-
-// Caller returns the thread that WithCaller named, or 0 if the thread is unknown.
-func Caller(ctx context.Context) uint32 {
-	tid, _ := ctx.Value(callerKey{}).(uint32)
-	return tid
-}
 
 // process identifies a process. Its start time, in clock ticks since boot, distinguishes it from a
 // later process with the same PID.
@@ -53,10 +39,19 @@ func processOfThread(tid uint32) (process, error) {
 func (p process) alive() bool {
 	started, err := startTime(p.pid)
 	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH)
+		return !hasExited(err)
 	}
 	return started == p.started
 }
+
+// threadExists reports whether a thread may still be running.
+func threadExists(tid uint32) bool {
+	_, err := startTime(tid)
+	return !hasExited(err)
+}
+
+// hasExited reports whether an error in reading /proc shows that the thread or the process is gone.
+func hasExited(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) }
 
 // processID reads a thread's process from /proc/TID/status.
 func processID(tid uint32) (uint32, error) {

@@ -13,7 +13,7 @@ import (
 type coldRead struct {
 	Request
 	p      *Policy
-	tid    uint32                      // the reading thread; 0 if unknown
+	origin Origin
 	get    func(context.Context) error // the operation that the read waits for
 	cached bool                        // Buf is filled
 
@@ -22,16 +22,40 @@ type coldRead struct {
 	waitState
 
 	// These fields are for Kafka's lookups and sends.
-	call        call   // the thread's system call, for a thread that serves clients
-	isClient    bool   // the thread serves clients, and can be inspected
-	pendingSend int64  // the result of Cache.Lookup
-	ino         uint64 // caches the result of Inode
+	position    position
+	call        call  // the thread's system call, for a thread that serves clients
+	isClient    bool  // the thread serves clients
+	pendingSend int64 // the result of Cache.Lookup
 }
 
 // run waits for as long as the reading thread is allowed to.
 func (r *coldRead) run(ctx context.Context) error {
+	r.classify()
+
+	var err error
+	switch reader := r.plan.reader; {
+	case reader == lookupReader:
+		err = r.serveLookup(ctx)
+	case r.cached:
+		return nil
+	case reader == lateReader:
+		return r.sendLater()
+	case reader == sendReader:
+		err = r.send(ctx)
+	default:
+		return r.serveOther(ctx)
+	}
+
+	if err != nil && ctx.Err() == nil && r.origin.Direct {
+		r.failed(r.span(), err)
+	}
+	return err
+}
+
+// classify sets the facts and the plan.
+func (r *coldRead) classify() {
 	p := r.p
-	tid := r.tid
+	tid := r.origin.Thread
 	backfill := r.Backfill
 	r.Object.Cold = func() bool { return p.readsOnce(tid) || (backfill != nil && backfill()) }
 
@@ -40,18 +64,10 @@ func (r *coldRead) run(ctx context.Context) error {
 		p.startups.endIfConsuming(tid, r.Segment, time.Now())
 	}
 
-	r.facts.queued = isQueued(ctx)
+	r.facts.queued = r.origin.Queued
 	name := r.observe()
 	r.facts.step = r.findStep(name)
 	r.plan = decide(r.facts)
-
-	switch {
-	case r.plan.reader == lookupReader || r.plan.reader == sendReader:
-		return r.serveFetch(ctx)
-	case r.cached:
-		return nil
-	}
-	return r.serveOther(ctx)
 }
 
 // observe updates the facts about the settings and the reading thread, and returns the thread's name.
@@ -65,41 +81,40 @@ func (r *coldRead) observe() (name string) {
 	if p.opt.Timeout < 0 {
 		f.timeout = noLimit
 	}
-	if r.tid == 0 {
+	if r.origin.Thread == 0 {
 		return ""
 	}
 
-	name = linux.ThreadName(r.tid)
-	id := p.identify(r.tid, name)
+	name = linux.ThreadName(r.origin.Thread)
+	id := p.identify(r.origin.Thread, name)
 	f.neverRetries = layout.GivesUp(name)
 	f.owner = id.owner
 	f.brokerRuns = id.brokerRuns
-	f.startup = p.startupNeeds(r.Segment, r.tid, id)
+	f.startup = p.startupNeeds(r.Segment, r.origin.Thread, id)
 	return name
 }
 
-// serveOther waits for a READ that is neither a lookup nor a send. If it was read-ahead for a lookup, the
-// kernel requests the lookup's page again after an error.
+// serveOther waits for a READ that is neither a lookup nor a send.
 func (r *coldRead) serveOther(ctx context.Context) error {
 	p := r.p
 	isProgram := r.plan.reader == programReader
 
 	// The broker's reads fail sooner than a program's, so a program does not inherit their timeouts.
-	if failed := r.Segment.recentFailure(r.Off, len(r.Buf)); failed != nil && !r.plan.mayBeEssential() {
+	if failed := r.Segment.recentFailure(r.span()); failed != nil && !r.plan.mayBeEssential() {
 		if !isProgram || failed.ofProgram || IsFinal(failed.err) {
 			return failed.err
 		}
 	}
 
-	r.Object.RandomAccess = r.tid != 0 && r.facts.owner != brokerProcess
-	p.prefetchRound(r.tid, r.Request, false)
+	r.Object.RandomAccess = r.origin.Thread != 0 && r.facts.owner != brokerProcess
+	p.prefetchRound(r.origin.Thread, r.Request, false)
 
 	if r.facts.startup == certain {
-		defer p.startups.trackWait(r.tid, time.Now())()
+		defer p.startups.trackWait(r.origin.Thread, time.Now())()
 	}
 	if r.plan.guard == guardRing {
-		r.ring = ringOf(r.tid)
-		limit, done := p.workers.wait(r.ring, r.tid, r.Segment, p.maxBlocked(), time.Now())
+		r.ring = ringOf(r.origin.Thread)
+		limit, done := p.workers.wait(r.ring, r.origin.Thread, r.Segment, p.maxBlocked(), time.Now())
 		defer done()
 		r.facts.ringLimit = limit
 	}
@@ -115,16 +130,14 @@ func (r *coldRead) serveOther(ctx context.Context) error {
 
 	err := r.wait(ctx)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrBacklog) {
-		// A READ that has yielded some pages says nothing about the next one for other pages.
-		yielded := errors.Is(err, errSenderWaits) || errors.Is(err, errHandlersWait)
-		r.Segment.recordFailure(r.tid, r.Off, len(r.Buf), err, isProgram && !yielded)
+		r.Segment.recordFailure(r.origin.Thread, r.span(), err, isProgram)
 	}
 	return err
 }
 
 // isReadAhead reports whether the kernel hides an error of the READ, and requests its pages again.
 func (r *coldRead) isReadAhead() bool {
-	return !r.facts.queued && len(r.Buf) > r.p.pageSize && !r.mayBeFailedFolio()
+	return !r.origin.Direct && len(r.Buf) > r.p.pageSize
 }
 
 // getBytes fills the buffer.

@@ -1,6 +1,7 @@
 package coldread
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,21 +19,33 @@ const maxFailures = 32
 type Segment struct {
 	served     atomic.Int64               // when a waiting read last succeeded, in Unix nanoseconds
 	last       atomic.Pointer[[]*failure] // the latest failed cold reads, newest first; immutable
-	failedSend atomic.Pointer[failure]    // the latest failed READ of a send, or nil
+	failedSend atomic.Pointer[failure]    // the latest failed READ of a send that blocked its thread, or nil
 	openedBy   atomic.Uint64              // key of the last process to open the segment for writing, or 0
 
-	failedReadAhead atomic.Pointer[failure] // the latest read-ahead of a send that timed out, or nil
-	emptyPages      failedReads             // the read-ahead of sends that has timed out; see resumeReadAhead
-	failedFolios    failedReads             // only with large folios; these do not expire
+	mu        sync.Mutex // guards the following fields, which are oldest first; a leaf lock
+	runs      []run
+	barriers  []barrier
+	downloads []*download
+}
 
-	mu       sync.Mutex // guards the following fields; a leaf lock
-	run      run
-	barriers []barrier // newest first
+// span is a range of a segment.
+type span struct{ off, size int64 }
+
+func (r Request) span() span { return span{r.Off, int64(len(r.Buf))} }
+
+func (s span) end() int64 { return s.off + s.size }
+
+func (s span) overlaps(other span) bool { return s.off < other.end() && other.off < s.end() }
+
+// isHeader reports whether a direct READ has the size of a batch header of Kafka: up to its magic byte,
+// or whole in one of the formats 0, 1 and 2.
+func (s span) isHeader() bool {
+	return s.size == shortHeader || s.size == 26 || s.size == 34 || s.size == 61
 }
 
 // failure describes a failed cold read. It is immutable.
 type failure struct {
-	off, size int64
+	span
 	at        time.Time
 	tid       uint32
 	err       error
@@ -41,8 +54,8 @@ type failure struct {
 }
 
 // recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.
-func (s *Segment) recordFailure(tid uint32, off int64, size int, err error, ofProgram bool) {
-	recent := []*failure{{off: off, size: int64(size), at: time.Now(), tid: tid, err: err, ofProgram: ofProgram}}
+func (s *Segment) recordFailure(tid uint32, read span, err error, ofProgram bool) {
+	recent := []*failure{{span: read, at: time.Now(), tid: tid, err: err, ofProgram: ofProgram}}
 	for _, f := range s.failures() {
 		if len(recent) < maxFailures && time.Since(f.at) <= failureTTL {
 			recent = append(recent, f)
@@ -60,12 +73,18 @@ func (s *Segment) failures() []*failure {
 
 // Forget discards the remembered failures, so that the next read of the segment tries the store
 // again.
-func (s *Segment) Forget() { s.last.Store(nil) }
+func (s *Segment) Forget() {
+	s.last.Store(nil)
 
-// recentFailure returns a read that has just failed and overlaps the given range, or nil.
-func (s *Segment) recentFailure(off int64, size int) *failure {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.downloads = slices.DeleteFunc(s.downloads, func(d *download) bool { return d.failure != nil })
+}
+
+// recentFailure returns a read that has just failed and overlaps the given one, or nil.
+func (s *Segment) recentFailure(read span) *failure {
 	for _, f := range s.failures() {
-		if f.covers(off, size, time.Now()) {
+		if f.covers(read, time.Now()) {
 			return f
 		}
 	}
@@ -73,6 +92,6 @@ func (s *Segment) recentFailure(off int64, size int) *failure {
 }
 
 // covers reports whether f, which may be nil, is recent and overlaps a read.
-func (f *failure) covers(off int64, size int, now time.Time) bool {
-	return f != nil && now.Sub(f.at) <= failureTTL && off < f.off+f.size && f.off < off+int64(size)
+func (f *failure) covers(read span, now time.Time) bool {
+	return f != nil && now.Sub(f.at) <= failureTTL && f.overlaps(read)
 }

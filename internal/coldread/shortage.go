@@ -37,11 +37,9 @@ func (p *Policy) HandlerShortage() (handlers int) {
 
 // noteShortage records a shortage if all request handlers are waiting.
 func (t *threads) noteShortage(now time.Time) {
-	t.sampling.Lock()
-	defer t.sampling.Unlock()
-	t.sample(now)
+	t.refresh(now)
 	handlers, all := t.handlers()
-	if handlers == 0 || t.stuckHandlers() < handlers {
+	if handlers == 0 || int(t.waiting.Load()) < handlers {
 		return
 	}
 	t.mu.Lock()

@@ -1,19 +1,6 @@
 package coldread
 
-import (
-	"context"
-	"sync"
-)
-
-type queuedKey struct{}
-
-// WithQueued marks a read that bypasses the page cache, as with O_DIRECT. Its thread may have many in
-// flight. Together, these reads block at most that thread, and no worker of an io_uring.
-func WithQueued(ctx context.Context) context.Context {
-	return context.WithValue(ctx, queuedKey{}, true)
-}
-
-func isQueued(ctx context.Context) bool { return ctx.Value(queuedKey{}) != nil }
+import "sync"
 
 // queues tracks the threads whose queued reads are blocked. All reads of one thread share a slot.
 type queues struct {
@@ -23,12 +10,12 @@ type queues struct {
 
 // hasSlot reports whether the read has a slot, and takes one if possible.
 func (r *coldRead) hasSlot() bool {
-	mayBeSend := r.plan.reader == lookupReader && r.call.kind == shortCall && r.p.threads.roleOf(r.tid) != requestHandler
+	mayBeSend := r.plan.reader == lookupReader && r.call.kind == shortCall && r.p.threads.roleOf(r.origin.Thread) != requestHandler
 	switch {
 	case r.freeSlot != nil:
 	case mayBeSend: // the end of a send under TLS, for which a network thread must not wait
 	case r.facts.queued:
-		r.freeSlot = r.p.shareSlot(r.tid)
+		r.freeSlot = r.p.shareSlot(r.origin.Thread)
 	default:
 		r.freeSlot = r.p.takeSlot()
 	}

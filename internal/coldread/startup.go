@@ -47,6 +47,9 @@ type Opening struct {
 // Opened records that a thread has opened a segment for writing. Its process then counts as a
 // broker. The broker is starting unless it has created this segment and all that it opened before.
 func (p *Policy) Opened(tid uint32, o Opening) {
+	if tid == 0 && p.isKafka() {
+		p.kafkas.sawHidden.Store(true)
+	}
 	p.startups.opened(tid, o, p.servingStamp(), time.Now())
 }
 

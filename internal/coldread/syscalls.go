@@ -8,9 +8,11 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/linux"
 )
 
@@ -18,14 +20,15 @@ import (
 type callKind uint8
 
 const (
-	unknownCall callKind = iota // the thread is running
-	hiddenCall                  // tierfs may not inspect the thread, or it has exited
-	otherCall                   // any other call that does not read a file
-	parkedCall                  // the thread waits for a request or a lock
-	pollCall                    // a network thread waits for its connections
-	lookupCall                  // a request handler reads a batch header or a batch
-	sendCall                    // a network thread reads records to send them
-	shortCall                   // the end of a send under TLS, or a small batch
+	unknownCall  callKind = iota // the thread is running
+	hiddenCall                   // tierfs may not inspect the thread, or it has exited
+	otherCall                    // any other call that does not read a file
+	parkedCall                   // the thread waits for a request or a lock
+	pollCall                     // a network thread waits for its connections
+	lookupCall                   // a pread(2) with the size of a batch header, or of a large batch
+	tlsCall                      // a pread(2) with the size of all but the last one of a TLS send
+	shortCall                    // any other pread(2): the end of a TLS send, or a small batch
+	sendfileCall                 // a plaintext send
 )
 
 // tlsRead is the size of a network thread's reads under TLS, except for the last read of a send.
@@ -33,37 +36,40 @@ const tlsRead = 32 << 10
 
 // call is a system call in which a thread sleeps.
 type call struct {
-	kind      callKind
-	fd        int64 // the file that is read; for other calls, the first argument
-	off, size int64 // off is -1 for sendfile(2), which has its offset in the caller's memory
+	kind callKind
+	fd   int64 // the file that is read; for other calls, the first argument
+	// connection tells the sends of a thread apart. It is the socket of sendfile(2), or the buffer of
+	// pread(2), of which each TLS connection has its own (SslTransportLayer.fileChannelBuffer).
+	connection int64
 }
 
 // readsFile reports whether the call reads the file fd.
 func (c call) readsFile() bool { return c.kind >= lookupCall }
 
-// readsHeader reports whether the call reads a batch header.
-func (c call) readsHeader() bool { return c.kind == lookupCall && c.size < tlsRead }
-
-// role returns what the call shows about its thread.
+// role returns what the call alone shows about its thread.
 func (c call) role() role {
-	switch {
-	case c.kind == pollCall || (c.kind == sendCall && c.off < 0):
+	switch c.kind {
+	case pollCall, sendfileCall:
 		return networkThread
-	case c.kind == lookupCall:
-		return requestHandler
-	case c.kind == parkedCall:
+	case parkedCall:
 		return idleHandler
 	}
 	return unknownRole
 }
 
-// overlaps reports whether the call reads, or may read, any of the n bytes at off of its file.
-func (c call) overlaps(off int64, n int) bool {
-	return c.off < 0 || (c.off < off+int64(n) && off < c.off+c.size)
-}
-
 // hasDescriptor reports whether fd is a descriptor, and not an address or AT_FDCWD.
 func (c call) hasDescriptor() bool { return 0 <= c.fd && c.fd < 1<<24 }
+
+// settledCall returns the result of callOf, but waits for up to limit while the thread is running.
+func settledCall(callOf func(uint32) call, tid uint32, limit time.Duration) call {
+	deadline := time.Now().Add(limit)
+	for n := 0; ; n++ {
+		if c := callOf(tid); c.kind != unknownCall || time.Now().After(deadline) {
+			return c
+		}
+		time.Sleep(clock.Backoff(10*time.Microsecond, time.Millisecond, n))
+	}
+}
 
 // callOf returns the call in which a thread sleeps. The kernel shows it only with CAP_SYS_PTRACE.
 func callOf(tid uint32) call {
@@ -92,9 +98,9 @@ func parseCall(line string) call {
 	args := words[1:]
 	switch number {
 	case unix.SYS_SENDFILE:
-		return call{kind: sendCall, fd: args[1], off: -1, size: args[3]}
+		return call{kind: sendfileCall, fd: args[1], connection: args[0]}
 	case unix.SYS_PREAD64:
-		return call{kind: kindOfRead(args[2]), fd: args[0], off: args[3], size: args[2]}
+		return call{kind: kindOfRead(args[2]), fd: args[0], connection: args[1]}
 	case unix.SYS_FUTEX:
 		return call{kind: parkedCall, fd: args[0]}
 	}
@@ -110,23 +116,13 @@ const sysEpollWait = 232
 
 // kindOfRead classifies a pread(2) of Kafka by its size.
 func kindOfRead(size int64) callKind {
-	switch size {
-	case 17, 26, 34, 61: // a batch header up to its magic byte, and whole in formats 0, 1 and 2
-		return lookupCall
-	case tlsRead:
-		return sendCall
-	}
-	if size > tlsRead {
+	switch {
+	case size == tlsRead:
+		return tlsCall
+	case size > tlsRead || span{size: size}.isHeader():
 		return lookupCall
 	}
 	return shortCall
-}
-
-// inodeOf returns the inode number of a thread's descriptor, or 0. It does not touch the file.
-func inodeOf(tid uint32, fd int64) (inode uint64) {
-	_, rest, _ := strings.Cut(fdInfo(tid, fd), "\nino:")
-	_, _ = fmt.Sscan(rest, &inode)
-	return inode
 }
 
 // fdInfo returns the kernel's description of a thread's descriptor, or "" if that is closed.

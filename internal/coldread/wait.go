@@ -108,7 +108,7 @@ func (r *coldRead) storeDelivers() bool {
 	if r.fetchFailed.Load() && (keepsFailing || r.plan.reader == lookupReader) {
 		return false
 	}
-	return r.p.opt.Cache.StoreResponds(r.plan.silence)
+	return r.p.opt.Cache.StoreResponds(r.Object.Key, r.plan.silence)
 }
 
 // nextReview returns when to decide again although no limit has expired: after the short timeout, and
@@ -129,13 +129,11 @@ func (r *coldRead) nextReview(waited time.Duration) time.Duration {
 // nextCheck returns the time until the next check.
 func (r *coldRead) nextCheck(waited, limit time.Duration) time.Duration {
 	period := samplePeriod
-	switch {
-	case r.plan.guard == noGuard:
+	switch r.plan.guard {
+	case noGuard:
 		period = checkPeriod
-	case r.plan.guard == guardRing:
+	case guardRing:
 		period = slowResponse
-	case r.plan.reader == programReader:
-		period = programSamplePeriod
 	}
 	return min(period, limit-waited, r.review-waited)
 }
@@ -144,14 +142,12 @@ func (r *coldRead) nextCheck(waited, limit time.Duration) time.Duration {
 func (r *coldRead) mustYield(now time.Time) error {
 	switch r.plan.guard {
 	case guardLookup:
-		return r.lookupYields(now)
-	case guardPages:
-		return r.pagesYield(now)
+		if r.storeDelivers() {
+			r.p.threads.noteShortage(now)
+		}
 	case guardSlots:
-		return r.beforeSendYields(now)
-	case guardSenders:
-		if r.queue(now).senders > 0 {
-			return errSenderWaits
+		if !r.p.hasSlotsFor(r.p.sendWaits.Load()) {
+			return errNoSlot
 		}
 	case guardRing:
 		isSlow := now.Sub(r.began) >= slowResponse
@@ -206,13 +202,12 @@ func (r *coldRead) expired(limit time.Duration) error {
 // explain returns the error of a read that ends for the given cause.
 func (r *coldRead) explain(cause error) error {
 	err := fmt.Errorf("%w: %s at %d", cause, r.Object.Key, r.Off)
-	gaveWay := cause == errNoSlot || cause == errSenderWaits || cause == errHandlersWait
 	switch {
 	case cause == ErrBacklog && r.isReadAhead():
 		return fmt.Errorf("%w: %w", ErrReadAhead, err)
 	case r.storeErr != nil:
 		return fmt.Errorf("%w: %w", err, r.storeErr)
-	case gaveWay && r.p.storeResponds():
+	case cause == errNoSlot && r.p.storeResponds(r.Object.Key):
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	case r.plan.reader == programReader && r.p.opt.Cache.Throttled() && r.storeDelivers():
 		return fmt.Errorf("%w: %w", ErrBandwidth, err)

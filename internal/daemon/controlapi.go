@@ -33,7 +33,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api := &d.api
 	api.attachCommands = attach
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
-	flushers := []*pagecache.Flusher{d.flusher, d.guardFlusher}
+	flushers := []*pagecache.Flusher{d.flusher, d.guardFlusher, d.switchFlusher}
 	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flushers: flushers, finished: make(chan struct{})}
 	api.keyMonitor = &keyMonitor{
 		settings: d.settings, ring: d.conn.Keys, volume: d.volume,

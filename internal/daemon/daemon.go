@@ -57,6 +57,7 @@ type daemon struct {
 	sysWasReadOnly bool
 	flusher        *pagecache.Flusher
 	guardFlusher   *pagecache.Flusher // the guard's own, so that it never waits for another file's fsync
+	switchFlusher  *pagecache.Flusher // the same for the switches of Kafka's descriptors
 	memory         *memoryLimit
 	pacers         pacers
 	dir            *backingDir
@@ -119,10 +120,12 @@ func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, er
 	}
 	d.rules = settings.NewRules(d.settings.current)
 	d.sysWasReadOnly = preflight.SysReadOnly()
-	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
+	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
 	d.closers.push(d.flusher.Close)
-	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ, d.log)
+	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
 	d.closers.push(d.guardFlusher.Close)
+	d.switchFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
+	d.closers.push(d.switchFlusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
@@ -336,6 +339,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
 		PageCache:   d.pageCache,
 		KeepWrites:  keepWrites(d.cfg),
+		SetDirect:   d.switchFlusher.SetDirect,
 		Seeder:      d.seeder,
 		Opened:      func(fuse int) error { return d.keeper.Put(process.KeptFuse, fuse) },
 		Log:         d.log,

@@ -85,7 +85,6 @@ func (d *daemon) volumeOptions() volume.Options {
 		Resize:        d.flusher.Resize,
 		WriteFile:     d.flusher.WriteFile,
 		HandedBack:    d.dir.HandedBack,
-		RecoverReads:  d.flusher.Recover,
 		Layout:        settings.Layout(c),
 		QuietTime:     c.Mount.GenericQuietTime.Std(),
 		Store:         d.volumeStore(),

@@ -32,8 +32,8 @@ func newVolume(opt Options) *Volume {
 	v.seeded = &seededVolume{table: v.Table, namespace: v.Namespace, scanner: v.Scanner}
 
 	cold := coldread.Options{
-		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,
-		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny, Recover: opt.RecoverReads,
+		Cache: opt.Cache, Rules: v.Table.Broker, Root: opt.Root, Startups: opt.Starts,
+		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny,
 	}
 	if opt.Cache != nil {
 		cold.PrefetchTargets = opt.Cache.PrefetchHeaders

@@ -105,10 +105,6 @@ type Options struct {
 	// stay valid. It creates a missing file with the owner and mode of like. If content is nil, it does no
 	// more. It may be nil.
 	WriteFile func(ctx context.Context, path string, content []byte, like *unix.Stat_t) error
-	// RecoverReads is called after a read of descriptor fd of process pid has failed. It restores the
-	// descriptor's read-ahead, and drops length bytes at off from the page cache. It must not wait,
-	// nor use the descriptor in this process. It may be nil.
-	RecoverReads func(pid, fd int, off, length int64)
 	// DirtyCap is the limit on the kernel's dirty pages in bytes, if the write-back cache is used.
 	// Open reserves disk space for them (see [reserve.Reserve.ForWriteback]). 0 reserves none.
 	DirtyCap int64

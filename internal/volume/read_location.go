@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
@@ -80,17 +78,6 @@ func (r readerFile) segment(rec marker.Marker, at link, named bool) reader.Segme
 }
 
 func (r readerFile) State() *reader.State { return &r.f.ensureUse().read }
-
-func (r readerFile) Inode() uint64 {
-	fd, err := r.f.open(unix.O_PATH)
-	if err != nil {
-		return 0
-	}
-	defer unix.Close(fd)
-	var st unix.Stat_t
-	_ = unix.Fstat(fd, &st) // leaves the number 0
-	return st.Ino
-}
 
 func (r readerFile) Suspect(rec, from marker.Marker, badBytes bool) {
 	r.f.table.suspectUpload(r.f, rec, from, badBytes)

@@ -73,6 +73,7 @@ type Volume struct {
 // Close releases the volume's lock, unless a duplicate of [disk.Disk.LockFD] is still open. The
 // caller must have stopped all users of the volume.
 func (v *Volume) Close() error {
+	v.Cold.Close()
 	v.Scanner.close()
 	v.Tracker.Close()
 	v.unlinked.close()

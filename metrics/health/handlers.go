@@ -13,3 +13,15 @@ func fewHandlers(m mount) finding {
 			"--entity-type brokers --entity-default --add-config num.io.threads=%d`", 2*m.BusyHandlers),
 	}
 }
+
+// brokerUninspected finds a Kafka whose threads tierfs cannot tell apart.
+func brokerUninspected(m mount) finding {
+	if m.Uninspected == "" {
+		return finding{}
+	}
+	return finding{
+		problem: "tierfs cannot inspect Kafka, so its reads of evicted data wait without a limit, and a slow store stalls its producers",
+		fix:     "run tierfs in the broker's PID namespace with the capability SYS_PTRACE, and Kafka on a JVM with the jars of one version",
+		detail:  m.Uninspected,
+	}
+}

@@ -54,6 +54,7 @@ var rules = []rule{
 	riskRule("lifecycle-loss", status.SeverityError),
 	{"uploads-fail", status.SeverityError, uploadsFail},
 	{"reads-fail", status.SeverityError, readsFail},
+	{"needs-attention", status.SeverityError, brokerUninspected},
 	{"segments-lost", status.SeverityError, segmentsLost},
 	{"segments-damaged", status.SeverityError, segmentsDamaged},
 	{"objects-missing", status.SeverityError, objectsMissing},

@@ -2,12 +2,16 @@ package health
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
 )
+
+// blockedOver is the time after which a blocked read has ended. It is repeated every second.
+const blockedOver = 10 * time.Second
 
 // readCause returns why a read with this error has failed, and the fix.
 func (m mount) readCause(message string) (cause, fix string) {

@@ -169,6 +169,15 @@ func denied(r *status.ReadSeries) bool {
 }
 
 func readsFail(m mount) finding {
+	if r := m.FailedReads.Blocked; r.Reads > 0 && m.now.Sub(r.Last) < blockedOver {
+		cause, fix := m.readCause(r.Error)
+		return finding{
+			problem: "a thread of Kafka that must get no error, such as the log cleaner, waits for " + r.File + " because " + cause,
+			detail:  r.Error, since: r.Since,
+			fix: fix + "; the thread continues once the object is back, for example from the bucket's older versions; otherwise kill the broker, " +
+				"and let it fetch the partition from another replica; do not delete the topic, because that would wait too",
+		}
+	}
 	if r := m.FailedReads.Unreadable; r.Reads > 0 && m.now.Sub(r.Last) < unreadableOver {
 		result, retry := m.failedRead()
 		cause, fix := m.readCause(r.Error)

@@ -79,6 +79,8 @@ type FailedReads struct {
 	// fix, such as reads of a corrupt or missing object. Reads is 0 until there is such a read.
 	Unavailable ReadSeries `json:"unavailable,omitzero"`
 	Unreadable  ReadSeries `json:"unreadable,omitzero"`
+	// Blocked covers the attempts of those unreadable reads that wait instead of failing, such as the log cleaner's.
+	Blocked ReadSeries `json:"blocked,omitzero"`
 }
 
 // ReadSeries describes the failed reads of one cause. Its fields are as in [FailedReads].

@@ -100,6 +100,10 @@ type Status struct {
 	UploadsQueued     int64  `json:"uploads_queued"`
 	UploadsRunning    int64  `json:"uploads_running"`
 	ColdReadsWaiting  int64  `json:"cold_reads_waiting"`
+	// LateSends is the number of Kafka's sends that wait for their data.
+	LateSends int `json:"late_sends,omitempty"`
+	// Uninspected says why tierfs cannot inspect the running Kafka, or is empty.
+	Uninspected string `json:"uninspected,omitempty"`
 	// BusyHandlers is the number of Kafka's request handlers if all of them have recently spent ten
 	// seconds or more waiting for evicted data. Otherwise it is 0.
 	BusyHandlers int `json:"busy_handlers,omitempty"`

@@ -87,6 +87,7 @@ type Broker struct {
 	emptyAfterError  bool
 	usesRing         bool
 	servesClients    func(thread string) bool
+	checksSends      func(thread string) bool
 	givesUp          func(thread string) bool
 	bootRanges       func(index []byte, log io.ReaderAt, size int64) ([]Range, error)
 }

@@ -88,6 +88,7 @@ var kafkaRules = Broker{
 	servingFile:   highWatermarkFile,
 	givesUp:       kafkaGivesUp,
 	servesClients: kafkaServesClients,
+	checksSends:   kafkaChecksSends,
 }
 
 // isKafkaRootFile reports whether only Kafka creates a file of this name in the root of a log

@@ -33,6 +33,10 @@ func kafkaServesClients(thread string) bool {
 	return strings.HasPrefix(thread, name[:threadNameLen]) || matchesShortened
 }
 
+// kafkaChecksSends recognizes the threads kafka-scheduler-N. From 4.5 on, one of them reads the bytes of a
+// failed plaintext send again (LocalLog.onTransferFailure).
+func kafkaChecksSends(thread string) bool { return hasName(thread, "kafka-scheduler") }
+
 // appliesMetadata reports whether the thread is kafka-N-metadata-loader-event-handler. A long node
 // id leaves little of the rest of the name, so other threads of that node may match too.
 func appliesMetadata(thread string) bool {

@@ -67,6 +67,12 @@ func (b *Broker) ServesClients(thread string) bool {
 	return b.servesClients != nil && b.servesClients(thread)
 }
 
+// ChecksSends reports whether a thread of this name reads the bytes of a failed send again, and takes an
+// error for a broken disk. The name has the same form as for [GivesUp].
+func (b *Broker) ChecksSends(thread string) bool {
+	return b.checksSends != nil && b.checksSends(thread)
+}
+
 // GivesUp reports whether a thread of this name belongs to a broker and does not retry after an I/O
 // error, so that a single failed read costs a partition, a data directory or records. thread is the
 // name that the kernel keeps, which has at most 15 bytes.

@@ -86,7 +86,7 @@ type windowReader struct {
 func (w *windowReader) ReadAt(p []byte, off int64) (int, error) {
 	if off < w.at || off+int64(len(p)) > w.at+int64(len(w.window)) {
 		w.at = off
-		w.err = w.chunks.Monitor(func(store objstore.Store) (err error) {
+		w.err = w.chunks.Monitor(w.reader.segment.cacheKey(), func(store objstore.Store) (err error) {
 			w.window, err = w.reader.readFrom(w.ctx, store, off, min(headerWindow, w.reader.segment.Marker.Size-off))
 			return err
 		})

@@ -42,6 +42,10 @@ func (r *Reporter) addHealth(s *status.Status) {
 		s.UntestedFormat = iggy.UntestedFormat(r.src.Volume.Disk.Root)
 	}
 	s.BusyHandlers = r.src.Volume.Cold.HandlerShortage()
+	s.LateSends = r.src.Volume.Cold.LateSends()
+	if err := r.src.Volume.Cold.Uninspected(); err != nil {
+		s.Uninspected = err.Error()
+	}
 	s.FailedReads = r.src.Server.ReadFailures()
 	if since, err := r.src.Conn.Failing(); err != nil {
 		s.Store.Cause = causeOf(err)

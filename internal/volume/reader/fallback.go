@@ -47,7 +47,7 @@ func (r *Reader) runRequest(ctx context.Context, waiting waitingRead, request fu
 	if f == nil {
 		return do(ctx)
 	}
-	return r.opt.Cold.Wait(ctx, coldread.Request{Segment: &f.State().Cold, Buf: waiting.buf, Off: waiting.off, Inode: f.Inode}, do)
+	return r.opt.Cold.Wait(ctx, coldread.Request{Segment: &f.State().Cold, Buf: waiting.buf, Off: waiting.off}, do)
 }
 
 // currentCopy returns the upload that reads of rec's segment try first. s may be nil.

@@ -58,7 +58,7 @@ func (r *Reader) read(ctx context.Context, s Segment, from marker.Marker, p []by
 		o.prefetch.OnRead()
 	}
 	return r.opt.Cold.Read(ctx, coldread.Request{
-		Segment: &s.File.State().Cold, Object: o.Object, Buf: p, Off: off, Backfill: o.prefetch.Backfill, ReadLocal: o.readLocal, Inode: o.inode,
+		Segment: &s.File.State().Cold, Object: o.Object, Buf: p, Off: off, Backfill: o.prefetch.Backfill, ReadLocal: o.readLocal,
 		Partition: o.sidecars.Dir, Predict: o.prefetch.Predict, IsOldest: o.prefetch.IsOldest,
 	})
 }
@@ -71,7 +71,6 @@ type object struct {
 	sidecars Sidecars
 
 	prefetch Prefetch
-	inode    func() uint64
 	// readLocal fills b from the start file, if that has the whole range. It is nil if the segment
 	// has no start file.
 	readLocal func(b []byte, off int64) bool
@@ -87,7 +86,7 @@ func (r *Reader) objectOf(s Segment, from marker.Marker) (*object, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &object{Object: described, rec: from, sidecars: s.Sidecars, inode: s.File.Inode}
+	o := &object{Object: described, rec: from, sidecars: s.Sidecars}
 	if start := r.StartFiles.pagesOf(s.Marker, s.Sidecars); start != nil {
 		o.readLocal = start.readAt
 	}

@@ -61,8 +61,6 @@ func New(opt Options) *Reader {
 type File interface {
 	// State returns the same State at each call.
 	State() *State
-	// Inode returns the inode number that the mount reports, or 0 after an error.
-	Inode() uint64
 	// Suspect reports that a read of the segment with the marker rec has failed because of the
 	// upload from. badBytes is set if the data failed verification.
 	Suspect(rec, from marker.Marker, badBytes bool)
