@@ -20,8 +20,8 @@ import (
 // lastRelease is the version that some groups compare with, and lastReleaseCommit its
 // commit.
 const (
-	lastRelease       = "0.9.0"
-	lastReleaseCommit = "8562ea3a"
+	lastRelease       = "0.10.0"
+	lastReleaseCommit = "563c3852"
 )
 
 // segmentBytes makes segments small enough that a round seals some, and large enough that sealing

@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// lastRelease is the commit of tierfs 0.9.0.
-const lastRelease = "8562ea3a"
+// lastRelease is the commit of tierfs 0.10.0.
+const lastRelease = "563c3852"
 
 // TestYear takes a cluster of three brokers through the accidents of a year. After each one, the
 // status must be OK, the drill must have no finding, and the topics must match their ledgers. The

@@ -47,5 +47,6 @@ const (
 	release070  = "0ee57847"
 	release080  = "d6e34c0d"
 	release090  = "8562ea3a"
-	lastRelease = release090
+	release0100 = "563c3852"
+	lastRelease = release0100
 )

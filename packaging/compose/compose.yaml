@@ -10,7 +10,7 @@ services:
     volumes: ["bucket:/data/kafka"] # each directory is a bucket
 
   tierfs:
-    image: tierfs:0.10.0
+    image: tierfs:0.11.0
     command: [mount, --sidecar, /volume/log]
     environment:
       TIERFS_POD: ${COMPOSE_PROJECT_NAME}

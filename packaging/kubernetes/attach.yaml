@@ -13,7 +13,7 @@ spec:
         - {name: credentials, secret: {secretName: tierfs-credentials}}
       containers:
         - name: attach
-          image: tierfs:0.10.0
+          image: tierfs:0.11.0
           args: [attach, --bootstrap-server, "my-cluster-kafka-bootstrap:9092", --topic, orders]
           env:
             - {name: TIERFS_STORE_S3_ACCESS_KEY_FILE, value: /etc/tierfs-credentials/AWS_ACCESS_KEY_ID}

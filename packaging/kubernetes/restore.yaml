@@ -10,7 +10,7 @@ spec:
     - {name: credentials, secret: {secretName: tierfs-credentials}}
   containers:
     - name: restore
-      image: tierfs:0.10.0
+      image: tierfs:0.11.0
       args: [restore, --create, --volume, VOLUME, /volume/log]
       env:
         - {name: TIERFS_STORE_S3_ACCESS_KEY_FILE, value: /etc/tierfs-credentials/AWS_ACCESS_KEY_ID}

@@ -34,14 +34,14 @@ spec:
         - {name: sys, hostPath: {path: /sys}}
       initContainers:
         - name: tierfs-release # keeps the mount while tierfs restarts, stops last, and removes a dead mount
-          image: tierfs:0.10.0
+          image: tierfs:0.11.0
           restartPolicy: Always
           args: [release, /volume/log]
           env: [{name: TIERFS_POD, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}]
           securityContext: {privileged: true, runAsUser: 0}
           volumeMounts: [{name: data, mountPath: /volume, mountPropagation: Bidirectional}]
         - name: tierfs
-          image: tierfs:0.10.0
+          image: tierfs:0.11.0
           restartPolicy: Always
           args: [mount, --sidecar, /volume/log]
           env:

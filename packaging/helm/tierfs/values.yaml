@@ -2,7 +2,7 @@
 store: ""
 
 # The tierfs image, with a tag or a digest.
-image: tierfs:0.10.0
+image: tierfs:0.11.0
 
 # A Secret in this namespace with the store's credentials. If empty, tierfs uses the pod's workload
 # identity. The keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for s3://, credentials.json for
