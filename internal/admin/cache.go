@@ -43,9 +43,5 @@ func (c *Client) DropCache(ctx context.Context, request CacheRequest) (DropResul
 // WarmCache loads evicted segments into the daemon's chunk cache. It fails if less than was
 // selected is cached at the end; the result then says how much is.
 func (c *Client) WarmCache(ctx context.Context, request CacheRequest, progress func(Progress)) (WarmResult, error) {
-	route := warmRoute
-	if request.Topic != "" { // a daemon of 0.9.0 would ignore the field, but it lacks this path
-		route.path += topicsSuffix
-	}
-	return route.call(ctx, c, request, onProgress(progress))
+	return warmRoute.call(ctx, c, request, onProgress(progress))
 }

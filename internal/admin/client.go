@@ -279,7 +279,7 @@ func (c *Client) send(ctx context.Context, method, path string, request any) (*h
 	switch err := json.NewDecoder(resp.Body).Decode(&e); {
 	case err == nil && e.Error != "":
 		return nil, statusError(resp.StatusCode, e.Error)
-	case resp.StatusCode == http.StatusNotFound: // a daemon of 0.9.0 has no such route
+	case resp.StatusCode == http.StatusNotFound: // the daemon has no such route
 		return nil, fmt.Errorf("%s: %w", c.socket, errOlderDaemon)
 	}
 	return nil, fmt.Errorf("%s: the daemon responded with %s", c.socket, resp.Status)

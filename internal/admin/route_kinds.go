@@ -155,13 +155,9 @@ func (t execRoute) call(ctx context.Context, c *Client, request UpgradeRequest) 
 // limit fits 100,000 partitions and their topic ids with names of Kafka's maximum length.
 const maxRequestBytes = 64 << 20
 
-// topicsSuffix makes a second path for a request that selects topics. The commands of 0.9.0 use it for
-// several patterns, and [Client.WarmCache] for any.
-const topicsSuffix = "/topics"
-
 // handlePost adds a handler that gets the decoded body of its request.
 func handlePost[Request any](mux *http.ServeMux, path string, handle func(context.Context, http.ResponseWriter, Request)) {
-	handler := func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		var request Request
 		if hasBody(request) {
 			err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&request)
@@ -171,13 +167,7 @@ func handlePost[Request any](mux *http.ServeMux, path string, handle func(contex
 			}
 		}
 		handle(r.Context(), w, request)
-	}
-
-	mux.HandleFunc("POST "+path, handler)
-	switch any(new(Request)).(type) {
-	case *EvictRequest, *RehydrateRequest, *SeedRequest, *CacheRequest:
-		mux.HandleFunc("POST "+path+topicsSuffix, handler)
-	}
+	})
 }
 
 func hasBody(request any) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
-// The routes of the control socket. The commands and the daemons of 0.9.0 use the same paths and bodies.
+// The routes of the control socket. The commands and the daemons of 0.10.0 use the same paths and bodies.
 var (
 	statusRoute = getRoute[status.Status]{"/status", "topics", func(d Daemon, topics string) (status.Status, error) {
 		return d.Status(topics == "true"), nil
@@ -72,12 +72,15 @@ var (
 
 // routes returns the handler of the control socket.
 func routes(d Daemon) http.Handler {
+	warmTopicsRoute := warmRoute
+	warmTopicsRoute.path += "/topics" // `cache warm --topic` of 0.10.0 uses this path
+
 	mux := http.NewServeMux()
 	for _, r := range []route{
 		statusRoute, segmentsRoute, partitionsRoute,
 		pauseRoute, resumeRoute, reloadRoute, rescueRoute, dryRunRoute, dropCacheRoute, ownRoute, unmountRoute,
 		evictRoute, checkRoute, rehydrateRoute, seedRoute, prepareAttachRoute, discardAttachRoute,
-		warmRoute, upgradeRoute,
+		warmRoute, warmTopicsRoute, upgradeRoute,
 	} {
 		r.register(mux, d)
 	}

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -54,7 +53,7 @@ func (*canned) DiscardAttach(context.Context, AttachRequest) (AttachResult, erro
 	return AttachResult{Node: 2}, nil
 }
 
-// The server understands every request that a command of 0.9.0 sends, and responds as that version does.
+// The server understands every request that a command of 0.10.0 sends, and responds as that version does.
 func TestReleasedRequests(t *testing.T) {
 	handler := routes(new(canned))
 	for _, c := range []struct{ method, path, body, response string }{
@@ -70,17 +69,14 @@ func TestReleasedRequests(t *testing.T) {
 		{"POST", "/upgrade", `{"binary":"/new"}`, "{}"},
 		{"POST", "/check", "{}", `{"finding":`},
 		{"POST", "/evict", "{}", `{"evicted":{"uploaded":1,`},
-		{"POST", "/evict/topics", "{}", `{"evicted":{"uploaded":1,`},
 		{"POST", "/evict/dry-run", "{}", `{"uploaded":2,`},
-		{"POST", "/evict/dry-run/topics", "{}", `{"uploaded":2,`},
 		{"POST", "/rehydrate", "{}", `{"error":"failed"}`},
-		{"POST", "/rehydrate/topics", "{}", `{"error":"failed"}`},
 		{"POST", "/plant", "{}", `{"planted":`},
-		{"POST", "/plant/topics", "{}", `{"planted":`},
 		{"POST", "/attach/prepare", "{}", `{"progress":{"done":1,"total":2}}` + "\n" + `{"attached":{"node":1,`},
 		{"POST", "/attach/discard", "{}", `{"attached":{"node":2,`},
 		{"POST", "/cache/drop", "{}", `{"bytes":1,`},
 		{"POST", "/cache/warm", "{}", `{"warmed":{"segments":1,`},
+		{"POST", "/cache/warm/topics", `{"topic":"orders"}`, `{"warmed":{"segments":1,`},
 	} {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequest(c.method, c.path, strings.NewReader(c.body)))
@@ -98,22 +94,17 @@ func TestWarmSomeTopics(t *testing.T) {
 	}
 }
 
-// A daemon of 0.9.0 would ignore the topics of a request to warm the cache, and load all of them.
-func TestReleasedDaemonDoesNotWarmAllTopics(t *testing.T) {
+func TestDaemonWithoutRoute(t *testing.T) {
 	dir := tempDir(t)
 	l, err := net.Listen("unix", SocketPath(dir, volume))
 	if err != nil {
 		t.Fatal(err)
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /cache/warm", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"warmed":{}}`)
-	})
-	server := &http.Server{Handler: mux}
+	server := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = server.Serve(l) }()
 	defer server.Close()
 
-	_, err = NewClient(dir, volume).WarmCache(t.Context(), CacheRequest{Topic: "orders"}, nil)
+	_, err = NewClient(dir, volume).WarmCache(t.Context(), CacheRequest{}, nil)
 	if !errors.Is(err, errOlderDaemon) {
 		t.Errorf("got %v", err)
 	}

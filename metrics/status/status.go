@@ -2,7 +2,7 @@
 // the gauges of a scrape all derive. Each component returns its section in these types.
 //
 // The package imports nothing of this module, so every component may import it. The JSON names are released,
-// and the daemon of 0.9.0 uses them too.
+// and the daemon of 0.10.0 uses them too.
 package status
 
 import "time"

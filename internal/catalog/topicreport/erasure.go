@@ -58,7 +58,7 @@ func (o Options) blocker(r catalog.Remnant) Blocker {
 		h.Reason, h.Fix = "an attached topic has segments that this topic has removed", "remove the records from that topic too"
 	case r.Kind == catalog.InUnknown:
 		h.Reason = "the store does not say what the objects of volume " + v.Name + " contain"
-		h.Fix = "run `tierfs upgrade` on its broker if that runs 0.9.0, and otherwise `tierfs check`"
+		h.Fix = "run `tierfs check` on its broker"
 	case r.Kind == catalog.InPack:
 		h.Reason = "packs of the backup have not been rewritten and deleted yet"
 	case r.Kind == catalog.InUnnamed:

@@ -59,7 +59,7 @@ func TestErasedBefore(t *testing.T) {
 		"residue": {func(c erasureCase) {
 			c.replica.Erasure.Topics = map[string]time.Time{"orders": ago(time.Hour), "other": ago(9 * time.Hour)}
 		}, time.Hour, "pack", ""},
-		"an index of 0.9.0":      {func(c erasureCase) { c.replica.Erasure = nil }, unknown, "unknown", "tierfs upgrade"},
+		"an index of 0.9.0":      {func(c erasureCase) { c.replica.Erasure = nil }, unknown, "unknown", "tierfs check"},
 		"an unnamed upload":      {erasureCase.abandonFirst, 30*time.Hour + lag, "deleting", ""},
 		"with recovery points":   {func(c erasureCase) { c.abandonFirst(); c.startMoved(10) }, 4*time.Hour + lag, "deleting", ""},
 		"DeleteRecords":          {func(c erasureCase) { *c.start = 5 }, unknown, "below_start", "kafka-delete-records.sh"},

@@ -77,7 +77,7 @@ func (up *Upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (com
 }
 
 // checkBinary runs `daemon --check` of a binary. That command reads the session table and the
-// settings, and fails if the binary cannot take over the mount. The caller has checked the keys.
+// settings, and fails if the binary cannot take over the mount.
 func (up *Upgrader) checkBinary(ctx context.Context, binary *os.File) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -92,7 +92,7 @@ func (up *Upgrader) checkBinary(ctx context.Context, binary *os.File) error {
 		files = append(files, f)
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "daemon", "--check")
-	cmd.Args[0] = WithoutKeyCheck(binary.Name())
+	cmd.Args[0] = binary.Name()
 	cmd.Env = up.environ
 	cmd.ExtraFiles = files
 	var stderr strings.Builder
@@ -135,7 +135,7 @@ func (up *Upgrader) execute(u upgrade) error {
 }
 
 // skipKeysPrefix begins the path of a binary to which a daemon upgrades without checking its keys. The path
-// has this spelling because a running daemon of 0.9.0 knows no other way to ask for that.
+// has this spelling because a running daemon of 0.10.0 knows no other way to ask for that.
 const skipKeysPrefix = "/./"
 
 // WithoutKeyCheck returns the spelling of a binary's absolute path with which an upgrade proceeds
