@@ -158,7 +158,7 @@ func kafkaPartition(name string) (Partition, bool) {
 // them at startup. These are Topic.INTERNAL_TOPICS and the metadata log.
 func internalTopic(topic string) bool {
 	switch topic {
-	case metadataTopic, "__consumer_offsets", "__transaction_state", "__share_group_state":
+	case metadataTopic, "__consumer_offsets", "__transaction_state", "__share_group_state", "__mirror_state":
 		return true
 	}
 	return false

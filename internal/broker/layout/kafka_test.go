@@ -70,6 +70,7 @@ func TestKafkaClassify(t *testing.T) {
 		{"__consumer_offsets-49", part("__consumer_offsets", "49"), layout.InternalTopic},
 		{"__transaction_state-7", part("__transaction_state", "7"), layout.InternalTopic},
 		{"__share_group_state-7", part("__share_group_state", "7"), layout.InternalTopic},
+		{"__mirror_state-7", part("__mirror_state", "7"), layout.InternalTopic},
 
 		{"orders-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-delete", part("orders", "0"), layout.Deleted},
 		{"a.b-c-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-delete", part("a.b-c", "0"), layout.Deleted},

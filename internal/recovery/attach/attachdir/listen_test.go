@@ -136,6 +136,7 @@ func TestListenRefuses(t *testing.T) {
 			"has expired":        {Plan: plan, Shares: share, Written: time.Now().Add(-time.Hour)},
 			"correct the clocks": {Plan: plan, Shares: share, Written: time.Now().Add(time.Hour)},
 			"internal topics":    {Plan: &attachplan.Plan{Topics: []attachplan.Topic{{Name: "__transaction_state"}}}, Shares: share},
+			"Kafka's internal":   {Plan: &attachplan.Plan{Topics: []attachplan.Topic{{Name: "__mirror_state"}}}, Shares: share},
 			"either a plan":      {Discard: "../x"},
 		} {
 			if r := exchange(t, box, request); r == nil || !r.Finished || !strings.Contains(r.Error, want) || b.has("new-0") {

@@ -90,5 +90,8 @@ func (r *Request) Validate(now time.Time) error {
 
 // isInternal reports whether a broker would load a topic's records as its own state.
 func isInternal(t Topic) bool {
-	return slices.Contains([]string{"__cluster_metadata", "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"}, t.Name)
+	return slices.Contains([]string{
+		"__cluster_metadata", "__consumer_offsets", "__transaction_state", "__share_group_state", "__mirror_state",
+		"__remote_log_metadata",
+	}, t.Name)
 }
