@@ -29,6 +29,18 @@ func exampleTable(t testing.TB) *Table {
 	return table
 }
 
+// A mount keeps the version of its table through all takeovers.
+func TestTableOfOlderMount(t *testing.T) {
+	for version, want := range map[uint32]error{2: ErrVersion, 3: nil, 4: nil} {
+		mem := exampleTable(t).mem.bytes
+		binary.NativeEndian.PutUint32(mem[versionAt:], version)
+		binary.NativeEndian.PutUint32(mem[sumAt:], headerSum(mem, version))
+		if _, err := parseTable(mem); !errors.Is(err, want) {
+			t.Errorf("version %d: got %v, want %v", version, err, want)
+		}
+	}
+}
+
 // OpenTable rejects every field value that no daemon writes.
 func TestDamagedTable(t *testing.T) {
 	const inode, second = slotsAt, slotsAt + inodeSize

@@ -55,8 +55,8 @@ package session
 //	        nanoseconds since 1970; 0: not known
 const (
 	tableMagic = "tierfsHT"
-	// tableVersion is the version of a new table. A mount that 0.9.0 serves can also have the versions from
-	// oldestVersion on, which have the same layout.
+	// tableVersion is the version of a new table. A takeover keeps the version, so a mount that 0.10.0 has
+	// taken over can also have the versions from oldestVersion on, which have the same layout.
 	tableVersion  = 6
 	oldestVersion = 3
 
