@@ -7,10 +7,14 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
@@ -19,6 +23,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/bucket/summary"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/dirstore"
@@ -167,14 +172,112 @@ func TestSampleOf090Opens(t *testing.T) {
 	s.hasManualRemoval(t, "removed-0")
 	s.resumesGroup(t, "backfill", "t", 17)
 
-	s.afterMount = func(p *fixture.Plain) {
-		p.Eventually("the status reports the altered segment", func() bool {
-			status, err := p.Daemon.Do(p.Ctx, "status", "--json", p.BackingDir)
-			return err == nil && strings.Contains(status, fixture.SegmentsDamaged)
-		})
-		p.Evict("--topic", "damaged")
-	}
+	s.afterMount = repairDamaged
 	s.hasHistory(t, "0.9.0")
+}
+
+// The sample of 0.10.0 is like that of 0.9.0. In addition, the share group "workers" has the start offset 12
+// in t, the topic "untiered" has no tiering, and the packs have residue of t and local.
+func TestSampleOf0100Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release0100)
+	s.hasDamage(t, "damaged-0", map[uint64]backing.Damage{0: backing.NoDamage, 6: backing.Altered, 12: backing.Corrupt})
+	s.hasUnknownFile(t)
+	s.hasManualRemoval(t, "removed-0")
+	s.resumesGroup(t, "backfill", "t", 17)
+
+	s.hasErasureTimes(t)
+	s.hasShareGroup(t)
+	s.hasFieldsOf0100(t)
+
+	s.afterMount = repairDamaged
+	s.hasHistory(t, "0.10.0")
+}
+
+// repairDamaged waits until the mount reports the damage of the topic "damaged", and repairs it.
+func repairDamaged(p *fixture.Plain) {
+	p.Eventually("the status reports the altered segment", func() bool {
+		status, err := p.Daemon.Do(p.Ctx, "status", "--json", p.BackingDir)
+		return err == nil && strings.Contains(status, fixture.SegmentsDamaged)
+	})
+	p.Evict("--topic", "damaged")
+}
+
+// hasErasureTimes compares the erasure times in the only tail index with those that 0.10.0 has stored.
+func (s sample) hasErasureTimes(t *testing.T) {
+	at := func(minute, second int) time.Time { return time.Date(2027, 1, 9, 14, minute, second, 0, time.UTC) }
+	want := &tail.Erasure{
+		Topics: map[string]time.Time{"local": at(34, 50), "t": at(34, 50)},
+		Packs: map[tail.PackID]tail.Residue{
+			0x383a7b8a16285769: {Since: at(34, 50), Unused: at(34, 53)},
+			0x383a7b8a1628576a: {Since: at(34, 56)},
+		},
+	}
+
+	indexes, err := s.store().Objects("/tail-", "")
+	if err != nil || len(indexes) != 1 {
+		t.Fatalf("the tail indexes are %v: %v", indexes, err)
+	}
+	for key, size := range indexes {
+		location, _ := tail.ParseIndexKey(key)
+		index, err := location.ReadIndex(t.Context(), s.decrypted(t), size)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(index.Erasure, want) {
+			t.Errorf("the erasure times are %+v, want %+v", index.Erasure, want)
+		}
+		isRemoved := func(p tail.Partition) bool { return p.Name == "removed-0" && p.InLog.Equal(at(35, 14)) }
+		if !slices.ContainsFunc(index.Entries(), isRemoved) {
+			t.Errorf("no entry has the time at which removed-0 last had its records: %+v", index.Entries())
+		}
+	}
+}
+
+// hasShareGroup checks the share group in the cluster state, and in the plan that has attached t as u.
+func (s sample) hasShareGroup(t *testing.T) {
+	const name, start = "workers", 12
+	configs := map[string]string{"share.auto.offset.reset": "earliest"}
+
+	state := s.state(t)
+	if !state.ShareGroupsRead || len(state.ShareGroups) != 1 {
+		t.Fatalf("the state has the share groups %+v; read: %t", state.ShareGroups, state.ShareGroupsRead)
+	}
+	saved := state.ShareGroups[0]
+	offset := clusterstate.Offset{TopicID: state.TopicNamed("t").ID, Offset: start}
+	if saved.Name != name || !maps.Equal(saved.Configs, configs) || !slices.Contains(saved.Offsets, offset) {
+		t.Errorf("the state has the share group %+v", saved)
+	}
+
+	planned := s.plan(t).Groups
+	if !slices.ContainsFunc(planned, func(g attachplan.Group) bool {
+		return g.Share && g.Name == name && maps.Equal(g.Configs, configs) && g.Offsets[0].Offset == start
+	}) {
+		t.Errorf("the plan has the groups %+v", planned)
+	}
+}
+
+// hasFieldsOf0100 checks the smaller additions of 0.10.0 to the cluster state and to a volume's manifest.
+func (s sample) hasFieldsOf0100(t *testing.T) {
+	state := s.state(t)
+	if state.Interval != 2*time.Second || !state.TopicNamed("untiered").Untiered || state.TopicNamed("t").Untiered {
+		t.Errorf("the state has the interval %v and the topics %+v", state.Interval, state.Topics)
+	}
+	if mode := s.manifest(t).FileMode; mode != 0o644 {
+		t.Errorf("the manifest has the file mode %#o", mode)
+	}
+}
+
+// state returns the saved state of the cluster that the samples have since 0.4.0.
+func (s sample) state(t *testing.T) (state *clusterstate.State) {
+	err := s.store().AwaitState(t.Context(), fixture.ClusterNamed("own"), "a state", func(saved *clusterstate.State) bool {
+		state = saved
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return state
 }
 
 // hasDamage checks what the release has recorded about the segments of a directory, by base offset.
@@ -208,14 +311,19 @@ func (s sample) hasManualRemoval(t *testing.T, dir string) {
 
 // hasUnknownFile checks the content that the samples have since 0.5.0.
 func (s sample) hasUnknownFile(t *testing.T) {
+	unknown := s.manifest(t).Unknown
+	if got := string(unknown["t-0"]["notes"].Content); got != "an unknown file\n" {
+		t.Errorf("the manifest has the unknown files %+v", unknown)
+	}
+}
+
+func (s sample) manifest(t *testing.T) bucket.VolumeManifest {
 	key := bucket.VolumeManifestKey(samplePrefix, "source")
 	manifest, err := bucket.ReadManifest[bucket.VolumeManifest](t.Context(), s.decrypted(t), objstore.Info{Key: key})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := string(manifest.Unknown["t-0"]["notes"].Content); got != "an unknown file\n" {
-		t.Errorf("the manifest has the unknown files %+v", manifest.Unknown)
-	}
+	return manifest
 }
 
 // hasHistory checks the content that the samples have since 0.4.0.
