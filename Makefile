@@ -13,7 +13,7 @@ GOFLAGS_BUILD := -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION)"
 # The build tags of the tests that `make test-unit` leaves out. See scripts/test.sh.
 SUITES := system,ci,nightly
 
-KAFKA_LIBS := build/kafka/libs
+KAFKA_JARS := build/kafka/libs
 # `make test-kafka JDK=DIR` runs the classes on any JDK that a broker supports, and the oldest is 17.
 JAVAC_FLAGS := --release 17
 DRIVER_SRC := $(wildcard integration/internal/kafkaserver/driver/*.java)
@@ -63,7 +63,7 @@ build/rclone.stamp: scripts/stores.sh
 
 build/kafka/libs.stamp: integration/internal/kafkaserver/pom.xml scripts/kafka.sh | build/java.stamp
 	@mkdir -p $(@D)
-	scripts/kafka.sh $(KAFKA_LIBS)
+	scripts/kafka.sh $(KAFKA_JARS)
 	@touch $@
 
 # The previous major version, for the tests of attach.
@@ -84,7 +84,7 @@ build/kerberos.stamp: scripts/packages.sh | build/packages.stamp
 
 build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	@rm -rf build/kafka/classes
-	javac $(JAVAC_FLAGS) -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/kafka/classes $(DRIVER_SRC)
+	javac $(JAVAC_FLAGS) -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_JARS)/*' -d build/kafka/classes $(DRIVER_SRC)
 	jar --create --file build/kafka/driver.new -C build/kafka/classes .
 	mv build/kafka/driver.new build/kafka/driver.jar
 	@touch $@
@@ -112,7 +112,7 @@ build/clients.stamp: scripts/clients.sh | build/packages.stamp
 	@touch $@
 
 build/clients/classes.stamp: $(wildcard integration/internal/clients/*.java) build/clients.stamp build/kafka/libs.stamp
-	javac $(JAVAC_FLAGS) -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $(filter %.java,$^)
+	javac $(JAVAC_FLAGS) -Xlint:all,-processing -Werror -cp '$(KAFKA_JARS)/*' -d build/clients/classes $(filter %.java,$^)
 	@touch $@
 
 lint: build/packages.stamp lint-clients
@@ -194,15 +194,20 @@ test-cloud: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/cloud "$${STORE-}"
 
 # The tests that docs/internals/kafka-assumptions.md names, on the JDK in the directory JDK, or else
-# on the one in PATH. The set-up always uses the one in PATH.
+# on the one in PATH. The set-up always uses the one in PATH. KAFKA_LIBS=DIR runs the brokers from the
+# jars in DIR, which the set-up never changes.
 .PHONY: test-kafka
+BROKER_JARS = $(or $(KAFKA_LIBS),$(KAFKA_JARS))
 KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupLosesOneDelivery|TestStoreOutage
+# Kafka 3 has no share groups.
+KAFKA_SKIP = $(if $(wildcard $(BROKER_JARS)/kafka_*-3.*.jar),-skip '^TestShareGroup')
 JDK_BIN = $(if $(JDK),$(shell realpath -m -- '$(JDK)')/bin/)
 test-kafka: setup
 	'$(JDK_BIN)java' -version
-	@ls $(KAFKA_LIBS)/kafka_*.jar
-	PATH="$(if $(JDK),$(JDK_BIN):)$$PATH" scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -p 1 -timeout 60m \
-		-run '^($(KAFKA_TESTS))$$' ./integration/coldread ./integration/tiering
+	@ls '$(BROKER_JARS)'/kafka_*.jar
+	PATH="$(if $(JDK),$(JDK_BIN):)$$PATH" TIERFS_TEST_KAFKA_LIBS='$(KAFKA_LIBS)' \
+		scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -p 1 -timeout 60m \
+		-run '^($(KAFKA_TESTS))$$' $(KAFKA_SKIP) ./integration/coldread ./integration/tiering
 
 # The Iggy scenarios against a real server, which the caller supplies, instead of the simulator.
 test-iggy:

@@ -68,7 +68,7 @@ func NewBroker(install Install, config Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{
-		install:    install,
+		install:    install.forBrokers(),
 		config:     config,
 		bootstrap:  fmt.Sprintf("127.0.0.1:%d", ports[0]),
 		controller: fmt.Sprintf("127.0.0.1:%d", ports[1]),
@@ -210,7 +210,7 @@ func (b *Broker) launch() (err error) {
 	if heap == "" {
 		heap = "512m"
 	}
-	if b.config.Pool != nil && !b.install.old && b.jvmFlags == nil {
+	if b.config.Pool != nil && !b.install.noDriver && b.jvmFlags == nil {
 		b.host, err = b.config.Pool.host(b, heap)
 		if err != nil {
 			return err

@@ -186,7 +186,7 @@ func (d *Driver) Format(ctx context.Context, b *Broker) error {
 		return nil
 	}
 	id := cmp.Or(b.config.ClusterID, clusterID)
-	if b.install.old {
+	if b.install.noDriver {
 		_, err := b.install.Tool(ctx, "kafka.tools.StorageTool", "format", "--config", b.properties, "--cluster-id", id, "--ignore-formatted")
 		return err
 	}

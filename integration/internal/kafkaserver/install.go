@@ -8,25 +8,32 @@
 package kafkaserver
 
 import (
+	"archive/zip"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
+// LibsVariable names the environment variable that selects the directory of the brokers' jars. A
+// relative path begins at the module's root. Clients and tools keep the jars of `make setup`.
+const LibsVariable = "TIERFS_TEST_KAFKA_LIBS"
+
 // Install says where Kafka's jars and the client are.
 type Install struct {
 	classpath string
 	archive   string // class data archive for short-lived JVMs; empty if there is none
 	log4j     string
-	old       bool // see Previous
-	zooKeeper bool // see WithZooKeeper
+	noDriver  bool   // the class path is that of another Kafka, for which the driver is not compiled
+	brokers   string // the brokers' class path, if it differs; see LibsVariable
+	zooKeeper bool   // see WithZooKeeper
 }
 
 // Locate finds the installation below the module that the current directory belongs to.
@@ -52,11 +59,58 @@ func Locate() (Install, error) {
 	if _, err := os.Stat(archive); err != nil {
 		archive = ""
 	}
+	brokers, err := selectedBrokers(root)
+	if err != nil {
+		return Install{}, err
+	}
 	return Install{
 		classpath: strings.Join(append([]string{driver}, jars...), ":"),
 		archive:   archive,
 		log4j:     filepath.Join(root, "integration/internal/kafkaserver/log4j2.xml"),
+		brokers:   brokers,
 	}, nil
+}
+
+// selectedBrokers returns the class path that [LibsVariable] selects, or "" if it is not set.
+func selectedBrokers(root string) (string, error) {
+	dir := os.Getenv(LibsVariable)
+	if dir == "" {
+		return "", nil
+	}
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(root, dir)
+	}
+	jars, err := filepath.Glob(filepath.Join(dir, "*.jar"))
+	if err != nil || len(jars) == 0 {
+		return "", errors.Join(err, fmt.Errorf("no jars in %s, which %s names", dir, LibsVariable))
+	}
+	return strings.Join(jars, ":"), nil
+}
+
+// forBrokers returns the installation from which brokers run.
+func (i Install) forBrokers() Install {
+	if i.brokers == "" {
+		return i
+	}
+	return Install{classpath: i.brokers, log4j: i.log4j, noDriver: true}
+}
+
+// BrokersHave reports whether the brokers' kafka-clients jar has a class, such as
+// "org.apache.kafka.common.Uuid".
+func (i Install) BrokersHave(class string) (bool, error) {
+	entry := strings.ReplaceAll(class, ".", "/") + ".class"
+	for path := range strings.SplitSeq(i.forBrokers().classpath, ":") {
+		if !strings.HasPrefix(filepath.Base(path), "kafka-clients-") {
+			continue
+		}
+		jar, err := zip.OpenReader(path)
+		if err != nil {
+			return false, err
+		}
+		found := slices.ContainsFunc(jar.File, func(f *zip.File) bool { return f.Name == entry })
+		return found, jar.Close()
+	}
+	return false, errors.New("the brokers have no kafka-clients jar")
 }
 
 // Previous returns the installation of Kafka 3.9, which `make test-all` sets up. It can run brokers and
@@ -71,7 +125,7 @@ func (i Install) Previous() (Install, error) {
 	if err != nil || len(jars) == 0 {
 		return Install{}, errors.Join(err, fmt.Errorf("no jars in %s: run `make build/kafka-3.9.stamp`", dir))
 	}
-	return Install{classpath: strings.Join(jars, ":"), log4j: i.log4j, old: true}, nil
+	return Install{classpath: strings.Join(jars, ":"), log4j: i.log4j, noDriver: true}, nil
 }
 
 // java builds the command line of a JVM with Kafka on its class path.
