@@ -76,8 +76,8 @@ func testLookupIsNotThrottled(t *testing.T) {
 		o, data := f.store.object(fmt.Sprint(i), 2<<20, 3000)
 		f.lookup(o, data, 0)
 	}
-	if !f.Throttled() || !f.StoreResponds(time.Millisecond) {
-		t.Errorf("throttled: %v, the store responds: %v", f.Throttled(), f.StoreResponds(time.Millisecond))
+	if !f.Throttled() || !f.StoreResponds("", time.Millisecond) {
+		t.Errorf("throttled: %v, the store responds: %v", f.Throttled(), f.StoreResponds("", time.Millisecond))
 	}
 	reader.Wait()
 	if took := time.Since(began); took < 4*time.Second {
@@ -141,7 +141,7 @@ func TestStoreResponds(t *testing.T) {
 			}
 			time.Sleep(c.after)
 			readers.Wait()
-			if got := f.StoreResponds(timeout); got != c.want {
+			if got := f.StoreResponds("", timeout); got != c.want {
 				t.Errorf("%s: %v", name, got)
 			}
 			f.store.mu.Lock()
@@ -149,11 +149,43 @@ func TestStoreResponds(t *testing.T) {
 			f.store.mu.Unlock()
 			o, data := f.store.object("served", 1<<20, 3000)
 			f.read(o, data, 1, 10)
-			if !f.StoreResponds(timeout) {
+			if !f.StoreResponds("", timeout) {
 				t.Errorf("%s: the store has served another request, and does not respond", name)
 			}
 		})
 	}
+}
+
+// Requests for one object that hang say nothing about the others, until one of those has been silent too.
+func TestOneObjectHangs(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const timeout = 500 * time.Millisecond
+		f := newFixture(t, nil)
+		f.store.before = func(ctx context.Context, _ get) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		request := func(o Object, off int64) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			_ = f.ReadAt(ctx, o, make([]byte, 10), off)
+		}
+
+		hanging, _ := f.store.object("hanging", 4<<20, 3000)
+		other, _ := f.store.object("other", 1<<20, 3000)
+		request(hanging, 0)
+		request(hanging, 3<<20)
+		time.Sleep(time.Minute)
+		request(other, 0)
+		if f.StoreResponds(hanging.Key, timeout) || !f.StoreResponds(other.Key, timeout) {
+			t.Error("only the first object is to count as unavailable")
+		}
+
+		time.Sleep(timeout)
+		if f.StoreResponds(other.Key, timeout) || f.StoreResponds("third", timeout) {
+			t.Error("the store responds although two objects hang")
+		}
+	})
 }
 
 // Bytes whose fetch has not finished are missing, and so are those before a cached end.

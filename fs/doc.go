@@ -14,7 +14,8 @@
 //     inode has a descriptor until the kernel forgets the inode.
 //   - An inode number is never reused during the lifetime of a mount. Hard links share a number,
 //     because inodes are identified by their file handle.
-//   - A READ returns either all requested data up to the end of the file, or an error.
+//   - A READ returns either all requested data up to the end of the file, or an error. For a remote
+//     segment, package coldread chooses the error.
 //   - No request except LSEEK fails with ENOSYS, because the kernel would stop sending that
 //     operation. All errors are mapped to error numbers in errno.go, and unknown errors become EIO.
 //   - No lock of this package is held while a request waits for the store.
@@ -27,6 +28,7 @@
 // hour, and pages stay cached until memory is short. When the volume makes a change that the kernel
 // does not know about, such as freeing the blocks of an evicted segment, a goroutine notifies the
 // kernel. The directory of a new replica may be replaced during a LOOKUP in it: see new_replica.go.
+// Kafka reads evicted segments past the page cache: see switcher.go.
 //
 // # Takeover
 //

@@ -46,9 +46,8 @@ func cacheDropCommand(p *program) *cobra.Command {
 segment's .log file. Without PATH, the command applies to the only mount.
 
 The next read of an evicted segment then goes to the store, and that of an uploaded segment to the
-local disk. Segments that are active or not uploaded yet are skipped. If a consumer is reading the
-selected segments, a network thread of the broker may wait for the store. That delays the thread's
-other clients, including producers, and may close the consumer's connection.
+local disk. Segments that are active or not uploaded yet are skipped. A consumer that is reading the
+selected segments waits for the store. Under TLS before Kafka 4.5, its connection may be closed.
 
 The exit status is 1 if data remains cached because a process is reading it or has mapped it.`,
 		Example: `  # Before each run of a cold-read benchmark

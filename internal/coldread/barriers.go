@@ -72,7 +72,7 @@ func (s *Segment) barrierAt(off int64) (_ barrier, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.barriers = slices.DeleteFunc(s.barriers, func(b barrier) bool { return time.Now().After(b.until) })
+	s.barriers = slices.DeleteFunc(s.barriers, func(b barrier) bool { return !time.Now().Before(b.until) })
 	for _, b := range s.barriers {
 		if b.from <= off && off < b.hole.end() {
 			return b, true

@@ -3,7 +3,6 @@ package coldread
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,44 +32,52 @@ func (c *holeyCache) TryReadAt(_ chunkcache.Object, b []byte, off int64) bool {
 func (c *holeyCache) LastMissing(chunkcache.Object) int64 { return c.tailAt - 1 }
 
 func newHoleyKafka(t *testing.T) *fakeKafka {
-	k := newFakeKafka(t)
+	k := newFakeKafka(t, since45)
 	k.opt.Cache = &holeyCache{fakeCache: k.cache, tailAt: 900 << 20}
 	return k
 }
-
-func (k *fakeKafka) beginOutage() { k.cache.silent = time.Now().Add(-time.Minute) }
 
 func (k *fakeKafka) endFault() {
 	k.cache.silent = time.Time{}
 	k.cache.fetch = after(time.Millisecond)
 }
 
-func (k *fakeKafka) lookUp(off int64) error {
-	_, err := k.read(headerAt(off), off, page)
-	return err
+func (k *fakeKafka) canLookUp(off int64) bool {
+	_, err := k.lookUp(off)
+	return err == nil
 }
 
-// walk reads the headers of n batches that are not in the page cache, and returns where it has failed, or -1.
+// walk reads the headers of n batches, and returns where it has failed, or -1.
 func (k *fakeKafka) walk(off int64, n int) (failedAt int64) {
 	for i := range int64(n) {
-		if k.lookUp(off+i*batch) != nil {
+		if !k.canLookUp(off + i*batch) {
 			return off + i*batch
 		}
 	}
 	return -1
 }
 
-func (k *fakeKafka) hasDropped(off int64) bool {
-	return slices.ContainsFunc(k.dropped, func(r [2]int64) bool { return r[0] <= off && off < r[1] })
+// fetch makes the lookup and the plaintext send of a consumer, up to end. Each second READ of the send is
+// repeated from its middle, as after a full socket.
+func (k *fakeKafka) fetch(start, end int64) Reply {
+	if !k.canLookUp(start-pipe) || !k.canLookUp(start) {
+		k.t.Fatalf("the lookup at %d has failed", start)
+	}
+	for i, off := 0, start; off < end; i++ {
+		size := min(pipe, end-off)
+		if reply, _ := k.send(sendfile(start), off, int(size), 0); reply != served {
+			return reply
+		}
+		off += min(size, pipe>>(i%2))
+	}
+	return served
 }
 
 // eachFault runs a test for an outage and for a lost object.
 func eachFault(t *testing.T, test func(t *testing.T, k *fakeKafka)) {
 	for name, begin := range map[string]func(*fakeKafka){
-		"outage": (*fakeKafka).beginOutage,
-		"lost object": func(k *fakeKafka) {
-			k.cache.fetch = func(context.Context, chunkcache.Object) error { return objstore.ErrNotFound }
-		},
+		"outage":      (*fakeKafka).beginOutage,
+		"lost object": func(k *fakeKafka) { k.cache.fetch = failing(objstore.ErrNotFound) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -82,10 +89,63 @@ func eachFault(t *testing.T, test func(t *testing.T, k *fakeKafka)) {
 	}
 }
 
+// The retry of a failed send fails in its lookup. The consumer's earlier records stay readable.
+func TestFailedSendStopsItsRetry(t *testing.T) {
+	eachFault(t, func(t *testing.T, k *fakeKafka) {
+		const start = firstMissing - 2*batch
+		k.blocked.Store(4) // so that no lookup waits until the barrier has expired
+		if first, second := k.fetch(start-batch, start+1000), k.fetch(start, start+3*batch); first != served || second != Fail {
+			t.Fatalf("the fetches get the replies %d and %d", first, second)
+		}
+
+		for off, want := range map[int64]bool{start - batch: true, start - 1: true, start: false, firstMissing - 1000: false, 950 << 20: true} {
+			if k.canLookUp(off) != want {
+				t.Errorf("the lookup %d bytes before the hole succeeds: %v", firstMissing-off, !want)
+			}
+		}
+		time.Sleep(retryWithin)
+		if !k.canLookUp(start) {
+			t.Error("the barrier has not expired")
+		}
+	})
+}
+
+// A stuck TLS send keeps its barrier until the data comes.
+func TestStuckSendKeepsItsBarrier(t *testing.T) {
+	eachFault(t, func(t *testing.T, k *fakeKafka) {
+		const start = firstMissing - tlsRead
+		k.blocked.Store(4)
+		k.canLookUp(start)
+		k.send(pread(tlsRead), start, tlsRead, 0)
+		if reply, _ := k.send(pread(tlsRead), firstMissing, tlsRead, retryWithin+time.Second); reply != Again || k.canLookUp(start) {
+			t.Errorf("the send gets reply %d, or its retry passes the lookup", reply)
+		}
+
+		time.Sleep(time.Second)
+		k.endFault()
+		if !k.canLookUp(start) || len(k.segment.barriers) != 0 {
+			t.Errorf("after the fault, the barriers are %v", k.segment.barriers)
+		}
+	})
+}
+
+// A follower's other partitions wait with its fetch. The send and the retry's lookup share one timeout.
+func TestRetryWaitsForTheRestOfTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newHoleyKafka(t)
+		began := time.Now()
+		k.cache.silent = began
+		k.fetch(firstMissing-batch, firstMissing+batch)
+		if k.canLookUp(firstMissing-batch) || time.Since(began) != k.timeout() {
+			t.Errorf("the retry has ended %v after the outage began", time.Since(began))
+		}
+	})
+}
+
 func TestRetryOfAWalkFailsInItsLookup(t *testing.T) {
 	eachFault(t, func(t *testing.T, k *fakeKafka) {
-		if at := k.walk(groupAt, 50); at != firstMissing || !k.hasDropped(0) || !k.hasDropped(groupAt) {
-			t.Fatalf("the walk has failed at %d, and dropped %v", at, k.dropped)
+		if at := k.walk(groupAt, 50); at != firstMissing {
+			t.Fatalf("the walk has failed at %d", at)
 		}
 
 		// Records whose locks have expired move the group backwards.
@@ -95,8 +155,8 @@ func TestRetryOfAWalkFailsInItsLookup(t *testing.T) {
 				t.Fatalf("the retry has failed at %d", at)
 			}
 		}
-		if err := k.lookUp(950 << 20); err != nil {
-			t.Errorf("a lookup after which everything is cached: %v", err)
+		if !k.canLookUp(950 << 20) {
+			t.Error("a lookup after which everything is cached has failed")
 		}
 
 		k.endFault()
@@ -107,68 +167,67 @@ func TestRetryOfAWalkFailsInItsLookup(t *testing.T) {
 	})
 }
 
-// A walk through the page cache reaches tierfs with a single READ. So does any walk after a takeover.
-func TestFailedHeaderRevealsTheNextWalk(t *testing.T) {
+// The first walk of a partition can fail before it counts as one.
+func TestRetryOfAShortWalk(t *testing.T) {
 	eachFault(t, func(t *testing.T, k *fakeKafka) {
-		if err := k.lookUp(firstMissing); err == nil || !k.hasDropped(firstMissing-55<<20) {
-			t.Fatalf("%v, and dropped %v", err, k.dropped)
-		}
-
-		const near = firstMissing - 2*batch // too near for the run to count as a walk
+		const near = firstMissing - 2*batch
 		if first, second := k.walk(near, 50), k.walk(near, 50); first != firstMissing || second != near {
-			t.Errorf("the retries have failed at %d and %d", first, second)
+			t.Errorf("the walks have failed at %d and %d", first, second)
+		}
+		if !k.canLookUp(near - batch) {
+			t.Error("a lookup of earlier records has failed")
 		}
 	})
 }
 
-func TestFailedLookupSparesOtherConsumers(t *testing.T) {
+// A lookup by time passes many batches too, and so does a lookup of an offset among tiny ones.
+func TestLookupsAreNoWalks(t *testing.T) {
 	eachFault(t, func(t *testing.T, k *fakeKafka) {
-		if at := k.walk(firstMissing-batch, 2); at != firstMissing {
-			t.Fatalf("the lookup has failed at %d", at)
+		for off := int64(0); off < 50*batch; off += batch {
+			k.canLookUp(off)
+			k.read(k.handler, pread(61), off, 61)
 		}
-		if _, err := k.read(sendfile(segmentFD), firstMissing, page); err == nil {
-			t.Fatal("the send has succeeded")
+		for off := int64(60 * batch); off < 60*batch+indexInterval; off += 70 {
+			k.canLookUp(off)
+		}
+		if k.canLookUp(firstMissing) {
+			t.Fatal("a lookup of missing bytes has succeeded")
 		}
 
-		if _, err := k.read(sendfile(segmentFD), firstMissing-3*batch, batch); err != nil {
-			t.Errorf("a send of cached records: %v", err)
-		}
-		if err := k.lookUp(firstMissing - 2*batch); err != nil {
-			t.Errorf("a lookup of cached records: %v", err)
+		if reply := k.fetch(batch, 2*batch); reply != served {
+			t.Errorf("a fetch of cached records gets reply %d", reply)
 		}
 	})
 }
 
-func TestBarrierStopsOnlyFetches(t *testing.T) {
+func TestBarrierStopsOnlyLookups(t *testing.T) {
 	eachFault(t, func(t *testing.T, k *fakeKafka) {
 		k.walk(groupAt, 50)
-		read := func(ctx context.Context) error {
-			return k.Read(ctx, Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page), Off: groupAt})
-		}
-
-		if err := read(otherProgram(t)); err != nil {
+		r := Request{Segment: k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, shortHeader), Off: groupAt}
+		if err := k.Read(otherProgram(t), r); err != nil {
 			t.Errorf("another program: %v", err)
 		}
-		if _, err := k.read(call{kind: otherCall, fd: segmentFD}, groupAt, page); err != nil {
-			t.Errorf("an append: %v", err)
+		if _, err := k.read(k.network, sendfile(1), groupAt, pipe); err != nil {
+			t.Errorf("a send: %v", err)
 		}
-		k.set(Caller(k.ctx), headerAt(groupAt))
-		if err := read(nameThread(t, "kafka-log-clean")); err != nil {
-			t.Errorf("the log cleaner: %v", err)
+		for _, name := range []string{"kafka-log-clean", "kafka-scheduler"} {
+			if _, err := k.read(newThread(t, name), pread(shortHeader), groupAt, shortHeader); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
 	})
 }
 
 func TestFailedSendOfAWalkedPartition(t *testing.T) {
 	eachFault(t, func(t *testing.T, k *fakeKafka) {
-		k.walk(0, walkReads)
-		k.segment = Segment{} // the partition's next segment
-		if _, err := k.read(parseCall(preadLine(tlsRead, firstMissing)), firstMissing, page); err == nil {
-			t.Fatal("the send has succeeded")
+		k.walk(0, walkSteps)
+		k.segment = new(Segment) // the partition's next segment
+		if reply := k.fetch(firstMissing-batch, firstMissing+batch); reply != Fail {
+			t.Fatalf("the send gets reply %d", reply)
 		}
 
 		time.Sleep(time.Minute)
-		if err := k.lookUp(groupAt); err == nil {
+		if k.canLookUp(groupAt) {
 			t.Error("the retry has passed its lookup")
 		}
 	})
@@ -179,81 +238,50 @@ func TestOutageSuspendsAllWalks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newHoleyKafka(t)
 		k.partition = partitionDir(1)
-		k.walk(0, walkReads)
+		k.walk(0, walkSteps)
 
 		k.beginOutage()
-		k.segment, k.partition = Segment{}, partitionDir(2)
-		if err := k.lookUp(800 << 20); err == nil || !k.hasDropped(0) {
-			t.Fatalf("%v, and dropped %v", err, k.dropped)
-		}
-		if err := k.lookUp(0); err != nil {
-			t.Errorf("a cached lookup in a partition without a walk: %v", err)
+		k.segment, k.partition = new(Segment), partitionDir(2)
+		if k.canLookUp(800<<20) || !k.canLookUp(0) {
+			t.Error("in a partition without a walk, exactly the uncached lookups are to fail")
 		}
 
-		k.segment, k.partition = Segment{}, partitionDir(1)
-		if err := k.lookUp(950 << 20); err != nil {
-			t.Errorf("a lookup after which everything is cached: %v", err)
+		k.segment, k.partition = new(Segment), partitionDir(1)
+		if !k.canLookUp(950 << 20) {
+			t.Error("a lookup after which everything is cached has failed")
 		}
-		if err := k.lookUp(0); !errors.Is(err, ErrUnavailable) {
+		if _, err := k.lookUp(0); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("a lookup before uncached data: %v", err)
 		}
 
 		k.endFault()
-		if err := k.lookUp(0); err != nil {
-			t.Errorf("after the outage: %v", err)
+		for range 2 { // the first one passes the barrier of the segment, and ends the suspension
+			k.cache.awaited = nil
+			if !k.canLookUp(0) {
+				t.Error("a lookup after the outage has failed")
+			}
 		}
-		before := k.cache.lookups
-		if err := k.lookUp(0); err != nil || k.cache.lookups != before {
-			t.Errorf("a later lookup: %v, with %d downloads", err, k.cache.lookups-before)
+		if k.cache.awaited != nil {
+			t.Errorf("a later lookup has waited for %v", k.cache.awaited)
 		}
 	})
 }
 
-// Once the group has moved on, consumers can read the records before a damaged batch again.
-func TestUnusedBarrierExpires(t *testing.T) {
+// Once the group has moved on, consumers can read the records before a damaged batch again, also in an outage.
+func TestWalkExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newHoleyKafka(t)
 		k.cache.fetch = func(context.Context, chunkcache.Object) error { return objstore.ErrBadObject }
 		k.walk(groupAt, 50)
-		if err := k.lookUp(0); !IsFinal(err) {
+		if _, err := k.lookUp(0); !IsFinal(err) {
 			t.Fatal(err)
 		}
 
-		time.Sleep(barrierTTL + time.Second)
-		if err := k.lookUp(0); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-// A fetch of many cold partitions must end before its client gives up, which it does after 30 s.
-func TestOnlyOneLookupWaitsForTheTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newFakeKafka(t)
+		time.Sleep(walkTTL + time.Second)
+		k.cache.fetch = hang
 		k.beginOutage()
-		fetch := func() time.Duration {
-			began := time.Now()
-			for range 100 {
-				k.segment = Segment{}
-				if err := k.lookUp(0); !errors.Is(err, ErrUnavailable) {
-					t.Fatal(err)
-				}
-			}
-			return time.Since(began)
-		}
-
-		if took := fetch(); took < k.timeout() || took > k.timeout()+time.Second {
-			t.Errorf("the first fetch takes %v", took)
-		}
-		for range 100 {
-			if took := fetch(); took > time.Second {
-				t.Fatalf("a later fetch takes %v", took)
-			}
-		}
-
-		time.Sleep(retryWithin)
-		if took := fetch(); took < k.timeout() {
-			t.Errorf("the first fetch of the next outage takes %v", took)
+		if k.canLookUp(800<<20) || !k.canLookUp(0) {
+			t.Error("exactly the uncached lookups are to fail")
 		}
 	})
 }

@@ -10,9 +10,12 @@ import (
 const (
 	// noLimit is the limit of a read that may wait indefinitely.
 	noLimit = time.Duration(math.MaxInt64)
-	// unavailableAfter is how long the store may be silent before reads without a slot fail, for a broker
-	// whose consumers mistake an error for the end of the data.
+	// unavailableAfter is how long the store may be silent before late sends fail, and reads without a slot
+	// of a broker whose consumers mistake an error for the end of the data.
 	unavailableAfter = 2 * time.Second
+	// lateLimit is how long a send counts as late while the store delivers other data. Its barrier must be
+	// there before its client gives up, after 30 s by default, and be renewed before it expires.
+	lateLimit = retryWithin * 3 / 4
 )
 
 // facts are all that the decision about a read depends on.
@@ -99,8 +102,7 @@ func decide(f facts) plan {
 		return plan{reader: sendReader, delivering: max(f.budget, minWait), silent: minWait, silence: kafkaSilence(f.short)}
 
 	case f.step == lateStep:
-		// The client is about to give up after retryWithin, and its retry must not find the way open.
-		return plan{reader: lateReader, delivering: retryWithin, silent: minWait, silence: max(unavailableAfter, kafkaSilence(f.short))}
+		return plan{reader: lateReader, delivering: lateLimit, silent: minWait, silence: max(unavailableAfter, kafkaSilence(f.short))}
 
 	case f.step == checkStep:
 		return plan{reader: checkReader, delivering: short, silent: short}

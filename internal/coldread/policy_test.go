@@ -1,7 +1,6 @@
 package coldread
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,10 +27,9 @@ type fakeCache struct {
 	warm  bool
 	fetch func(ctx context.Context, o chunkcache.Object) error
 
-	send      int64         // the result of Lookup
-	arrives   time.Duration // how long a Prefetch takes
-	sendErr   error         // the result of Prefetch
-	awaited   [][2]int64    // the ranges of Prefetch
+	send      int64                                                // the result of Lookup
+	prefetch  func(ctx context.Context, o chunkcache.Object) error // replaces fetch for Prefetch; may be nil
+	awaited   [][2]int64                                           // the ranges of Prefetch
 	lookups   int
 	throttled bool
 	isPlanned bool      // the previous lookup has failed, and its fetch continues
@@ -51,14 +49,17 @@ func (c *fakeCache) Lookup(ctx context.Context, o chunkcache.Object, _ []byte, _
 
 func (c *fakeCache) Prefetch(ctx context.Context, o chunkcache.Object, off, n int64) error {
 	c.awaited = append(c.awaited, [2]int64{off, off + n})
-	return cmp.Or(c.sendErr, after(c.arrives)(ctx, o))
+	if c.prefetch != nil {
+		return c.prefetch(ctx, o)
+	}
+	return c.fetch(ctx, o)
 }
 
 func (c *fakeCache) LastMissing(o chunkcache.Object) int64 { return o.Size - 1 }
 
 func (c *fakeCache) Throttled() bool { return c.throttled }
 
-func (c *fakeCache) StoreResponds(timeout time.Duration) bool {
+func (c *fakeCache) StoreResponds(_ string, timeout time.Duration) bool {
 	return c.silent.IsZero() || time.Since(c.silent) < timeout
 }
 
@@ -89,7 +90,9 @@ func newPolicy(t *testing.T, kind layout.Kind, tune func(*Options)) *Policy {
 	if tune != nil {
 		tune(&opt)
 	}
-	return New(opt)
+	p := New(opt)
+	t.Cleanup(p.Close)
+	return p
 }
 
 func request(s *Segment) Request { return Request{Segment: s, Buf: make([]byte, 10)} }
@@ -127,12 +130,12 @@ func TestRememberedError(t *testing.T) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { calls++; return nil }}
 		})
 		var s Segment
-		s.recordFailure(0, 0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable), false)
+		s.recordFailure(0, span{0, 4096}, fmt.Errorf("%w: a consumer's", ErrUnavailable), false)
 		if err := p.Read(otherProgram(t), request(&s)); err != nil || calls != 1 {
 			t.Errorf("another program is told the broker's error: %v", err)
 		}
 		calls = 0
-		s.recordFailure(0, 0, 4096, fmt.Errorf("%w: a program's", ErrUnavailable), true)
+		s.recordFailure(0, span{0, 4096}, fmt.Errorf("%w: a program's", ErrUnavailable), true)
 		if err := p.Read(otherProgram(t), request(&s)); !errors.Is(err, ErrUnavailable) || calls != 0 {
 			t.Errorf("a reader waits again: %v", err)
 		}

@@ -80,25 +80,6 @@ func TestProgramFails(t *testing.T) {
 	}
 }
 
-// A program's READ gets the broker's priority when a request handler waits for its pages.
-func TestProgramThatBlocksAHandler(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newFakeKafka(t)
-		k.ctx = otherProgram(t)
-		k.cache.fetch = func(ctx context.Context, o chunkcache.Object) error {
-			if o.LowPriority {
-				return after(time.Hour)(ctx, o)
-			}
-			return after(time.Second)(ctx, o)
-		}
-
-		time.AfterFunc(time.Minute, func() { k.set(otherThread, headerAt(0)) })
-		if took, err := k.read(call{}, 0, page); err != nil || took > time.Minute+3*time.Second {
-			t.Errorf("%v after %v", err, took)
-		}
-	})
-}
-
 // Beyond the backlog's limit, read-ahead fails first. Other READs fail only if the store is silent, and no
 // more than necessary.
 func TestExcessFails(t *testing.T) {

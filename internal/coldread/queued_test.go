@@ -29,7 +29,7 @@ func TestQueuedReadsShareASlot(t *testing.T) {
 				}}
 			})
 			p.Opened(uint32(os.Getpid()), Opening{Segment: new(Segment), Created: true})
-			ctx := WithQueued(WithCaller(t.Context(), uint32(os.Getpid())))
+			ctx := WithOrigin(t.Context(), Origin{Thread: uint32(os.Getpid()), Direct: true, Queued: true})
 			var reads sync.WaitGroup
 			for range 20 {
 				reads.Go(func() {

@@ -97,7 +97,7 @@ func TestFetchRoundIsFast(t *testing.T) {
 // arbitrary order: a batch header, and then the batch with the kernel's read-ahead. It returns how many
 // times the store's latency has passed, and the bytes that were downloaded.
 func lookUpTime(t *testing.T, oldest bool, read, partitions int) (waits int, downloaded int64) {
-	const batchRead = 64 << 10
+	const batchRead = 80 << 10
 	synctest.Test(t, func(t *testing.T) {
 		cache, store := newHighLatencyCache(t, chunkcache.Options{FirstFetch: 96 << 10, Concurrency: 96, SizePercent: 100})
 		var targets []chunkcache.PrefetchTarget
@@ -105,24 +105,24 @@ func lookUpTime(t *testing.T, oldest bool, read, partitions int) (waits int, dow
 			object := chunkcache.Object{Key: fmt.Sprint(n), Size: 96 << 10, Label: "topic"}
 			targets = append(targets, chunkcache.PrefetchTarget{Object: object, Exact: oldest})
 		}
-		k := newFakeKafka(t)
+		k := newFakeKafka(t, since45)
 		k.opt.Cache, k.opt.PrefetchTargets = cache, cache.PrefetchHeaders
-		ctx := nameThread(t, "data-plane-kafk")
+		ctx := k.context(k.handler, 0)
 
 		began := time.Now()
 		for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(partitions)[:read] {
-			r := Request{Segment: new(Segment), Partition: partitionDir(n), Object: targets[n].Object, Inode: func() uint64 { return segmentFD }}
+			r := Request{Segment: new(Segment), Partition: partitionDir(n), Object: targets[n].Object}
 			r.IsOldest = func(off int64) bool { return oldest && off == 0 }
 			r.Predict = func(int64) []chunkcache.PrefetchTarget { return claimedOnce(targets) }
 
-			k.set(Caller(ctx), headerAt(0))
-			r.Buf = make([]byte, headerPages*page)
+			k.set(Caller(ctx), pread(shortHeader))
+			r.Buf = make([]byte, shortHeader)
 			if err := k.Read(ctx, r); err != nil {
 				t.Fatal(err)
 			}
 
-			k.set(Caller(ctx), parseCall(preadLine(batchRead, 0)))
-			r.Off, r.Buf = headerPages*page, make([]byte, batchRead)
+			k.set(Caller(ctx), pread(batchRead))
+			r.Buf = make([]byte, batchRead)
 			if err := k.Read(ctx, r); err != nil {
 				t.Fatal(err)
 			}

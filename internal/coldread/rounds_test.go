@@ -97,14 +97,13 @@ func TestPrefetchAtFirstPartition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				k, got := newFakeKafka(t), 0
+				k, got := newFakeKafka(t, since45), 0
 				ctx := nameThread(t, c.thread)
 				k.cache.fetch = after(time.Millisecond)
 				k.opt.PrefetchTargets = func(find func() []chunkcache.PrefetchTarget) { got += len(find()) }
-				k.set(Caller(ctx), headerAt(0))
-				r := Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page)}
+				k.set(Caller(ctx), pread(shortHeader))
+				r := Request{Segment: k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, shortHeader)}
 				r.IsOldest = func(int64) bool { return c.oldest }
-				r.Inode = func() uint64 { return segmentFD }
 				r.Predict = func(int64) []chunkcache.PrefetchTarget {
 					return slices.Repeat([]chunkcache.PrefetchTarget{{Exact: true}}, 2*maxTargets)
 				}

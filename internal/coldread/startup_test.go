@@ -15,7 +15,7 @@ func self() uint32 { return uint32(os.Getpid()) }
 
 // mustNotFail reports whether a thread's read outlasts any outage. hasSlot is set if a slot is free.
 func (p *Policy) mustNotFail(s *Segment, tid uint32, hasSlot bool) bool {
-	r := &coldRead{Request: request(s), p: p, tid: tid}
+	r := &coldRead{Request: request(s), p: p, origin: Origin{Thread: tid}}
 	r.observe()
 	plan := decide(r.facts)
 	return plan.silent == noLimit || (hasSlot && plan.withSlot == noLimit)
