@@ -22,8 +22,7 @@ const (
 
 // settle writes a complete load to the disk, or drops it if its scan bypasses the disk. Read-ahead and
 // the data of a predicted send first linger in memory. Their reader is then served from there, and the
-// chunk file does not need to be in the page cache, because the kernel already caches the same data
-// for the reader's own file.
+// chunk file does not need to be in the page cache, because a reader seldom reads it twice.
 func (c *Cache) settle(e *extent, l *load) {
 	c.mu.Lock()
 	lingered := c.linger(e, l)

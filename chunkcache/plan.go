@@ -14,7 +14,7 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	if o.forLookup {
 		c.policy.NoteSeek(obj.hash, obj.streams, off, now)
 	}
-	c.dropMisaligned(obj, t, off, off+n+c.policy.MinFetch(obj.hash, off, n))
+	c.dropMisaligned(obj, t, off, off+n+c.policy.MinFetch(n))
 
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
@@ -24,7 +24,7 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 
 		lo, hi := t.Chunk(t.ChunkAt(pos))
 		plan := c.policy.PlanMiss(scan.Miss{
-			Object: obj.hash, Streams: obj.streams, Off: off, N: n, Pos: pos,
+			Streams: obj.streams, Off: off, N: n, Pos: pos,
 			RandomAccess: o.RandomAccess, IsLookup: o.forLookup,
 			Gap: obj.gap(pos, o.Size), RangesInChunk: obj.at(hi) - obj.at(lo), ReadInOrder: obj.wasReadUpTo(pos),
 		}, t.Table, now)

@@ -154,7 +154,7 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	if t == nil || c.health.isFailing() {
 		return
 	}
-	for _, g := range c.missing(e.obj, t, e.End, t.Ceil(off+c.policy.FirstFetch)) {
+	for _, g := range c.missing(e.obj, t, e.End, t.Ceil(off+c.policy.MinFetch(c.policy.HeaderRead))) {
 		c.addBackground(e.obj, newLoad(o, t, g, fetch.Sending))
 	}
 	c.dispatch()

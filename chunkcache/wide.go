@@ -48,7 +48,7 @@ func (c *Cache) awaitTurn(e *extent, l *load) (consumed bool) {
 		case !e.referenced:
 		case e.Pins > 0 || sinceRead < turnEnd:
 			wait = turnEnd
-		case e.isDelivered() || c.keepOnlyRest(e, l):
+		case c.endTurn(e, l):
 			return true
 		}
 		c.awaitChange(l, wait)
@@ -62,15 +62,25 @@ func (e *extent) isDelivered() bool {
 	return !slices.ContainsFunc(e.unread, func(s fetch.Span) bool { return s.Hi == e.End })
 }
 
-// keepOnlyRest replaces e by its unread batches if the policy says so, and reports whether it has. The
-// caller holds c.mu.
-func (c *Cache) keepOnlyRest(e *extent, l *load) bool {
-	unread := e.unread[slices.IndexFunc(e.unread, func(s fetch.Span) bool { return s.Hi == e.End })]
-	start := c.policy.RestToKeep(&l.Demand, l.table.Table, e.span(), unread.Lo).Lo
-	if start == e.Start {
+// endTurn is called after a turn that has read from e. It reports whether e is no longer needed, which it
+// also is once a copy has its remaining batches. The caller holds c.mu.
+func (c *Cache) endTurn(e *extent, l *load) bool {
+	if l.Scan == nil {
+		return e.isDelivered()
+	}
+	rest := c.policy.RestToKeep(&l.Demand, l.table.Table, e.obj.hash, e.span())
+	switch {
+	case rest.IsEmpty():
+		return true
+	case rest.Lo == e.Start:
 		return false
 	}
+	c.keepOnlyRest(e, l, rest.Lo)
+	return true
+}
 
+// keepOnlyRest replaces e by its batches from start on. The caller holds c.mu.
+func (c *Cache) keepOnlyRest(e *extent, l *load, start int64) {
 	obj := e.obj
 	c.policy.Bypassed.Add(obj.hash, fetch.Span{Lo: e.Start, Hi: start})
 	obj.users++
@@ -91,5 +101,4 @@ func (c *Cache) keepOnlyRest(e *extent, l *load) bool {
 		defer close(rest.settled)
 		c.settle(kept, rest)
 	})
-	return true
 }

@@ -3,6 +3,7 @@
 package chunkcache
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -10,19 +11,22 @@ import (
 
 // These are Kafka's and the kernel's sizes, divided by two.
 const (
-	wideFetch    = 512<<10 - 5000 // of one partition; it ends with a batch
-	wideRead     = 256 << 10
-	wideSegment  = 10 * mib
+	wideFetch    = 512 << 10 // of one partition; it ends within a batch
+	wideRead     = 32 << 10
+	wideBatch    = 30_000
+	wideSegment  = 350 * wideBatch
 	wideResponse = 50 // partitions
+	wideHeader   = 17
 )
 
-// wideConsumer reads partitions in turn, as Kafka does through the kernel's read-ahead.
+// wideConsumer reads partitions in turn, as Kafka does with direct reads.
 type wideConsumer struct {
 	pacedFixture
-	topic      string
-	sent, read []int64 // the positions of Kafka and of the kernel in each partition
-	next       int
-	lateSends  int
+	topic string
+	sent  []int64 // the position in each partition
+	next  int
+	// lateSends and lateLookups count the turns and the lookups that have waited for the store.
+	lateSends, lateLookups int
 }
 
 func newWideFixture(t *testing.T, change func(*Options)) pacedFixture {
@@ -37,7 +41,7 @@ func newWideFixture(t *testing.T, change func(*Options)) pacedFixture {
 
 // newWideConsumer returns a consumer that has looked up the start of each partition.
 func (f pacedFixture) newWideConsumer(topic string, partitions int) *wideConsumer {
-	w := &wideConsumer{pacedFixture: f, topic: topic, sent: make([]int64, partitions), read: make([]int64, partitions)}
+	w := &wideConsumer{pacedFixture: f, topic: topic, sent: make([]int64, partitions)}
 	for p := range partitions {
 		if p%100 == 0 {
 			f.PrefetchHeaders(func() (targets []PrefetchTarget) {
@@ -48,7 +52,7 @@ func (f pacedFixture) newWideConsumer(topic string, partitions int) *wideConsume
 			})
 			time.Sleep(100 * time.Millisecond)
 		}
-		if _, err := f.Lookup(f.t.Context(), w.segment(p, 0), make([]byte, 4096), 0); err != nil {
+		if _, err := f.Lookup(f.t.Context(), w.segment(p, 0), make([]byte, wideHeader), 0); err != nil {
 			f.t.Fatal(err)
 		}
 	}
@@ -58,6 +62,12 @@ func (f pacedFixture) newWideConsumer(topic string, partitions int) *wideConsume
 func (w *wideConsumer) segment(partition int, n int64) Object {
 	return Object{
 		Key: fmt.Sprint(w.topic, partition, "/", n), Size: wideSegment, Cold: always,
+		Index: func(context.Context) (starts []int64, _ error) {
+			for off := int64(0); off < wideSegment; off += wideBatch {
+				starts = append(starts, off)
+			}
+			return starts, nil
+		},
 		Next:      func() (Object, bool) { return w.segment(partition, n+1), true },
 		Following: func() int64 { return 1 << 40 },
 	}
@@ -66,16 +76,39 @@ func (w *wideConsumer) segment(partition int, n int64) Object {
 // consume takes some turns in each partition at a rate in bytes per second, and returns the bytes that
 // were downloaded per byte, and the bytes that were written.
 func (w *wideConsumer) consume(rounds int, rate int64) (amplification float64, written int64) {
-	fetched, read, stored := w.paced.fetched.Load(), w.Stats().ReadBytes, w.written()
-	w.lateSends = 0
+	fetched, stored := w.paced.fetched.Load(), w.written()
+	w.lateSends, w.lateLookups = 0, 0
+	consumed := int64(0)
 	for range rounds * len(w.sent) {
-		w.takeTurn(w.next % len(w.sent))
+		if w.next%min(wideResponse, len(w.sent)) == 0 {
+			time.Sleep(time.Duration(min(wideResponse, len(w.sent))) * wideFetch * time.Second / time.Duration(rate))
+			w.lookUpAll()
+		}
+		consumed += w.takeTurn(w.next % len(w.sent))
 		w.next++
-		if w.next%wideResponse == 0 {
-			time.Sleep(wideResponse * wideFetch * time.Second / time.Duration(rate))
+	}
+	return float64(w.paced.fetched.Load()-fetched) / float64(consumed), w.written() - stored
+}
+
+// lookUpAll makes the lookups of one fetch, which Kafka also does for the partitions that do not fit into
+// the response. The index leads to the batch before the wanted one.
+func (w *wideConsumer) lookUpAll() {
+	header := make([]byte, wideHeader)
+	for p, sent := range w.sent {
+		began := time.Now()
+		o, off := w.segment(p, sent/wideSegment), sent%wideSegment
+		for _, at := range []int64{max(0, off-wideBatch), off} {
+			if w.TryReadAt(o, header, at) {
+				continue
+			}
+			if _, err := w.Lookup(w.t.Context(), o, header, at); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		if time.Since(began) > 0 {
+			w.lateLookups++
 		}
 	}
-	return float64(w.paced.fetched.Load()-fetched) / float64(w.Stats().ReadBytes-read), w.written() - stored
 }
 
 func (w *wideConsumer) written() int64 {
@@ -84,16 +117,23 @@ func (w *wideConsumer) written() int64 {
 	return w.space.Used + field(w.space, "Thrash", "total").Int()
 }
 
-func (w *wideConsumer) takeTurn(p int) {
+// takeTurn makes the send of one partition, and returns the size of its whole batches.
+func (w *wideConsumer) takeTurn(p int) (consumed int64) {
 	began, buf := time.Now(), make([]byte, wideRead)
-	for w.sent[p] += wideFetch; w.read[p] < w.sent[p]+wideRead*3/2; w.read[p] += wideRead {
-		if err := w.ReadAt(w.t.Context(), w.segment(p, w.read[p]/wideSegment), buf, w.read[p]%wideSegment); err != nil {
+	o, start := w.segment(p, w.sent[p]/wideSegment), w.sent[p]%wideSegment
+	end := min(start+wideFetch, wideSegment)
+	for off := start; off < end; off += wideRead {
+		if err := w.ReadAt(w.t.Context(), o, buf[:min(wideRead, end-off)], off); err != nil {
 			w.t.Fatal(err)
 		}
 	}
 	if time.Since(began) > 0 {
 		w.lateSends++
 	}
+
+	consumed = (end - start) / wideBatch * wideBatch
+	w.sent[p] += consumed
+	return consumed
 }
 
 // A backfill of any width needs no disk, downloads each byte once, and finds its data ready.
@@ -106,7 +146,7 @@ func TestWideBackfill(t *testing.T) {
 		{64, 20, 50 * mib, 512 * mib},
 		{64, 20, mib, 512 * mib},
 		{200, 10, 50 * mib, mib},
-		{1000, 3, 50 * mib, mib},
+		{1000, 3, 50 * mib, 64 * mib},
 	} {
 		runInBubble(t, fmt.Sprint(c), func(t *testing.T) {
 			f := newWideFixture(t, func(o *Options) { o.Size = c.cache })
@@ -114,8 +154,8 @@ func TestWideBackfill(t *testing.T) {
 			w.consume(max(600/c.partitions, 3), c.rate)
 
 			amplification, written := w.consume(c.rounds, c.rate)
-			if amplification > 1.1 || written > 0 || w.lateSends > 0 {
-				t.Errorf("%.2f bytes downloaded per byte, %d KiB written, %d late sends", amplification, written>>10, w.lateSends)
+			if amplification > 1.1 || written > 0 || w.lateSends > 0 || w.lateLookups > 0 {
+				t.Errorf("%.2f bytes downloaded per byte, %d KiB written, %d late sends, %d late lookups", amplification, written>>10, w.lateSends, w.lateLookups)
 			}
 			time.Sleep(2 * maxTurnTimeout)
 			f.consistent()
@@ -136,20 +176,17 @@ func testWideBackfillWithKeepScans(t *testing.T) {
 	}
 }
 
-// If the kernel reclaims its read-ahead, a turn waits for the store only once.
-func TestReclaimedReadAhead(t *testing.T) { bubble(t, testReclaimedReadAhead) }
+// A turn whose data is no longer in memory waits for the store only once.
+func TestRepeatedTurn(t *testing.T) { bubble(t, testRepeatedTurn) }
 
-func testReclaimedReadAhead(t *testing.T) {
-	f := newWideFixture(t, func(o *Options) { o.Size = mib })
+func testRepeatedTurn(t *testing.T) {
+	f := newWideFixture(t, func(o *Options) { o.Size = 64 * mib })
 	w := f.newWideConsumer("t", 400)
-	w.consume(3, 50*mib)
+	w.consume(4, 50*mib)
 
-	began, buf := time.Now(), make([]byte, 64<<10)
-	for off := w.read[0] - 2*wideRead; off < w.read[0]; off += int64(len(buf)) {
-		if err := w.ReadAt(t.Context(), w.segment(0, 0), buf, off); err != nil {
-			t.Fatal(err)
-		}
-	}
+	began := time.Now()
+	w.sent[0] -= 2 * wideFetch / wideBatch * wideBatch
+	w.takeTurn(0)
 	if took := time.Since(began); took == 0 || took >= 2*f.recentLatency() {
 		t.Errorf("the turn took %v, with a latency of %v", took, f.recentLatency())
 	}
@@ -159,7 +196,7 @@ func testReclaimedReadAhead(t *testing.T) {
 func TestAbandonedWideBackfill(t *testing.T) { bubble(t, testAbandonedWideBackfill) }
 
 func testAbandonedWideBackfill(t *testing.T) {
-	f := newWideFixture(t, func(o *Options) { o.Size = mib })
+	f := newWideFixture(t, func(o *Options) { o.Size = 64 * mib })
 	f.newWideConsumer("first", 600).consume(3, 50*mib)
 	w := f.newWideConsumer("second", 64)
 	for began := time.Now(); time.Since(began) < 3*scanTimeout; {

@@ -87,12 +87,23 @@ func (p *Policy) Expectation(d *Demand, arrived time.Time) func(now time.Time) b
 	return func(now time.Time) bool { return !sc.HasStopped(now) && sc.read < passedAt }
 }
 
-// RestToKeep returns the batches of a download that stay in memory after a turn that has ended at pos.
-// A turn ends within a batch, which would keep a whole buffer for each partition. If memory is scarce,
-// the unread batches are therefore worth a copy that frees more than a quarter.
-func (p *Policy) RestToKeep(d *Demand, t *fetch.Table, whole fetch.Span, pos int64) fetch.Span {
+// RestToKeep returns the batches of a download in an object that stay in memory after a turn that has
+// read from it. The result is empty if the scan no longer needs the download.
+//
+// A turn ends within a batch, with which the next one begins. Until then, each fetch reads the headers of
+// that batch and of the one before it, to which Kafka's index leads. That would keep a whole buffer for each
+// partition. If memory is scarce, these batches are therefore worth a copy that frees more than a quarter.
+func (p *Policy) RestToKeep(d *Demand, t *fetch.Table, object fetch.Hash, whole fetch.Span) fetch.Span {
+	sc := d.Scan
+	if sc.object != object || sc.off >= t.Size {
+		return fetch.Span{}
+	}
+	start := t.Floor(max(0, t.Floor(sc.off)-1))
+	if start >= whole.Hi {
+		return fetch.Span{}
+	}
+
 	isScarce := 3*p.FirstAnswer*p.ReaderCount() > p.AheadMemory
-	start := t.Floor(pos)
 	freesEnough := start-whole.Lo > (whole.Hi-whole.Lo)/4
 	if isScarce && freesEnough && d.Bypasses() {
 		return fetch.Span{Lo: start, Hi: whole.Hi}

@@ -26,7 +26,6 @@ const (
 
 // Miss is a read of N bytes at Off whose byte at Pos is neither cached nor being fetched.
 type Miss struct {
-	Object       fetch.Hash
 	Streams      *Streams // of the object; may be nil
 	Off, N, Pos  int64
 	RandomAccess bool // the reader may read anywhere, unlike a broker
@@ -55,7 +54,7 @@ func (p *Policy) PlanMiss(m Miss, t *fetch.Table, now time.Time) (plan MissPlan)
 	if p.isScattered(m, now) {
 		end = p.firstEnd(t, start, want, m.Gap.Hi, 0)
 	} else {
-		least := max(0, m.Off-start) + p.MinFetch(m.Object, m.Off, m.N)
+		least := max(0, m.Off-start) + p.MinFetch(m.N)
 		end = p.firstEnd(t, start, want, m.Gap.Hi, least)
 		plan.Fill = fetch.Span{Lo: m.Pos, Hi: min(want, end)}
 	}
@@ -68,12 +67,14 @@ func (p *Policy) PlanMiss(m Miss, t *fetch.Table, now time.Time) (plan MissPlan)
 	return plan
 }
 
-// MinFetch returns the minimum fetch size for a read of n bytes at off.
-func (p *Policy) MinFetch(object fetch.Hash, off, n int64) int64 {
-	// If the kernel has reclaimed its read-ahead between two turns, it requests those bytes again in
-	// several READs. A send cannot wait for one GET after the other.
-	isReclaimed := p.isWide() && p.Bypassed.overlaps(object, fetch.Span{Lo: off, Hi: off + n})
-	if n <= p.HeaderRead || isReclaimed {
+// MinFetch returns the minimum fetch size for a read of n bytes.
+func (p *Policy) MinFetch(n int64) int64 {
+	switch {
+	case p.isWide():
+		// Such a cache completes no chunks, and has memory for only one turn. That begins at the batch
+		// before the send, whose header the broker reads first.
+		return min(p.FirstFetch, p.FirstAnswer+p.FirstAnswer/16)
+	case n <= p.HeaderRead:
 		return p.FirstFetch
 	}
 	return min(p.FirstFetch, SmallFetch)

@@ -166,9 +166,7 @@ func (p *Policy) isSequential(s *Stream, r Read) bool {
 // noteWait records that the read-ahead of sc was too late for r.
 func (p *Policy) noteWait(sc *Scan, r Read) {
 	sc.LowPriority = r.LowPriority
-	if !r.Source.again { // more memory would not bring back pages that the kernel has reclaimed
-		p.turns.waits++
-	}
+	p.turns.waits++
 	if p.isEstablished(sc) && !sc.TakesTurns() {
 		p.growWindow(sc)
 	}

@@ -77,7 +77,7 @@ var kafkaRules = Broker{
 	fetchTimeout: 20 * time.Second,
 	maxBlocked:   func(int) int { return 4 },
 	// A consumer receives up to 1 MiB, starting at the batch whose header the broker has read.
-	// Meanwhile the kernel requests up to twice the default of mount.read_ahead beyond that.
+	// The first fetch also covers the consumer's second one.
 	firstFetch:    2 << 20,
 	firstResponse: 1 << 20,
 	readsOneByOne: true,
