@@ -106,7 +106,7 @@ func (b bench) withSharedBroker(ctx context.Context, mounts []*logDir, rows func
 	settings["log.retention.check.interval.ms"] = "100"
 	settings["log.segment.delete.delay.ms"] = "0"
 	settings["replica.fetch.backoff.ms"] = "50" // shortens the move of a new topic
-	r, err := rig.New(rig.Options{Install: b.install, Root: root, Broker: settings, Measured: true, Heap: "1g"})
+	r, err := rig.New(rig.Options{Install: b.install, Root: root, Broker: settings, TLS: true, Measured: true, Heap: "1g"})
 	if err != nil {
 		return nil, err
 	}

@@ -7,28 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
-	"github.com/tierfs/tierfs/integration/internal/proxy"
-	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// The wide topic has too many partitions for read-ahead in whole chunks.
-const (
-	widePartitions = 64
-	wideSegment    = 8 << 20
-	wideRecords    = 8_400 // of 1 KiB, in each partition: a segment, and a little more
-)
-
-// coldReleaseRows compares the speed and the GETs of each kind of cold read with the last release.
+// coldReleaseRows compares the speed and the GETs of fio's cold reads with the last release.
 func coldReleaseRows(ctx context.Context, b bench) ([]row, error) {
-	rows, err := fioAgainstRelease(ctx, b)
-	if err := joined(err, b.removeData()); err != nil {
-		return nil, err
-	}
-	more, err := consumersAgainstRelease(ctx, b)
-	return append(rows, more...), err
-}
-
-func fioAgainstRelease(ctx context.Context, b bench) ([]row, error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
@@ -47,56 +29,6 @@ func fioAgainstRelease(ctx context.Context, b bench) ([]row, error) {
 				of("fio, cold random 4 KiB, depth 16", "reads/s", randomJob{size: 4 << 10, depth: 16}.run))
 		})
 	})
-}
-
-func consumersAgainstRelease(ctx context.Context, b bench) ([]row, error) {
-	return b.withBothVersions(ctx, func(broker sharedBroker, mounts []*logDir, link *proxy.Link) ([]row, error) {
-		current := consumerTopic{broker, mounts[0], "cold"}
-		released := consumerTopic{broker, mounts[1], "released"}
-		if err := fillTopics(ctx, current, released); err != nil {
-			return nil, err
-		}
-
-		partitions := b.scaled(widePartitions)
-		wide, err := wideConsumer(ctx, consumerTopic{broker, mounts[0], "wide"}, partitions)
-		if err != nil {
-			return nil, err
-		}
-		wideReleased, err := wideConsumer(ctx, consumerTopic{broker, mounts[1], "wide-released"}, partitions)
-		if err != nil {
-			return nil, err
-		}
-
-		usualSpeed().apply(link)
-		return b.againstRelease(ctx, mounts[0].d, mounts[1].d,
-			releaseCase{fmt.Sprintf("Cold consumer of %d partitions", partitions), "MiB/s", "0.95", wide, wideReleased},
-			releaseCase{"First record after a seek", "ms", "at most 1.05", current.side("", current.seek), released.side("", released.seek)})
-	})
-}
-
-// wideConsumer creates, fills and evicts a topic, and returns the side that reads all of it.
-func wideConsumer(ctx context.Context, t consumerTopic, partitions int) (side, error) {
-	err := t.broker.create(ctx, t.dir, t.name, "min=1024", "max=1024",
-		fmt.Sprint("partitions=", partitions), fmt.Sprint("config.segment.bytes=", wideSegment))
-	if err != nil {
-		return side{}, err
-	}
-
-	records := partitions * wideRecords
-	if _, err := t.broker.Do(ctx, "produce", "topic="+t.name, fmt.Sprint("records=", records), "batch=65536", "linger=100"); err != nil {
-		return side{}, err
-	}
-	if err := rig.Checkpointed(ctx, t.dir.path); err != nil {
-		return side{}, err
-	}
-	if _, err := t.dir.d.Do(ctx, "evict", "--all", "--topic", t.name, t.dir.path); err != nil {
-		return side{}, err
-	}
-
-	return t.side("", func(ctx context.Context) (float64, error) {
-		reply, err := consumeTopic(ctx, t.broker.Rig, t.broker.Bootstrap(), t.name, records)
-		return rate(reply), err
-	}), nil
 }
 
 // releaseCase is one measurement on this version and on the last release.

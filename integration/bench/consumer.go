@@ -127,7 +127,7 @@ func (t consumerTopic) makeCold(ctx context.Context) error {
 	}
 
 	for _, root := range []string{t.dir.path, cmp.Or(t.dir.backingDir, t.dir.path)} {
-		paths, err := filepath.Glob(filepath.Join(root, t.name+"-0", "*.log"))
+		paths, err := filepath.Glob(filepath.Join(root, t.name+"-[0-9]*", "*.log"))
 		for _, path := range paths {
 			err = joined(err, rig.DropFile(path))
 		}
@@ -154,10 +154,12 @@ func (t consumerTopic) seek(ctx context.Context) (float64, error) {
 	return seekTopic(ctx, t.broker.Rig, t.broker.Bootstrap(), t.name)
 }
 
-// consumeTopic reads all records of a topic from the server at an address.
-func consumeTopic(ctx context.Context, r *rig.Rig, address, topic string, records int) (kafkaserver.Reply, error) {
+// consumeTopic reads all records of a topic from the server at an address. args are added to the
+// client's request.
+func consumeTopic(ctx context.Context, r *rig.Rig, address, topic string, records int, args ...string) (kafkaserver.Reply, error) {
 	// The time includes closing the consumer, which waits for its last, empty fetch.
-	reply, err := r.Client.Do(ctx, "consume", "bootstrap="+address, "topic="+topic, "compare=no", "client.fetch.max.wait.ms=1")
+	request := []string{"bootstrap=" + address, "topic=" + topic, "compare=no", "client.fetch.max.wait.ms=1"}
+	reply, err := r.Client.Do(ctx, "consume", append(request, args...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ final class Sharing {
         config.put("bootstrap.servers", args.text("bootstrap"));
     }
 
-    /** Reads until every record of the ledger has come, or none for the stall limit. The result says how many are missing. */
+    /** Reads until every record of the ledger has come, or none for the stall limit. The result says how many are missing, and the time since the first. */
     String all() throws Exception {
         try (Admin admin = Admin.create(config)) {
             AlterConfigOp earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
@@ -43,17 +43,19 @@ final class Sharing {
             sent += ledger.partition(i).sent();
         }
         config.put("group.id", group);
+        long first = 0;
+        long last = System.nanoTime();
         try (var consumer = new KafkaShareConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(ledger.topic));
-            long last = System.nanoTime();
             while (records < sent && System.nanoTime() - last < stallLimit * 1_000_000) {
                 for (ConsumerRecord<byte[], byte[]> r : consumer.poll(Duration.ofMillis(1000))) {
                     take(r);
                     last = System.nanoTime();
+                    first = first == 0 ? last : first;
                 }
             }
         }
-        return "records=" + records + " missing=" + (sent - records) + " most_deliveries=" + mostDeliveries;
+        return "records=" + records + " missing=" + (sent - records) + " most_deliveries=" + mostDeliveries + " ms=" + (last - first) / 1_000_000;
     }
 
     private void take(ConsumerRecord<byte[], byte[]> r) {
