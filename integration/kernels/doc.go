@@ -1,9 +1,9 @@
 // Package kernels contains the tests that must pass on every commonly used kernel and systemd
 // version, and runs them on versions other than the host's.
 //
-// TestMainPath and TestWriterUnderKills run on the current kernel. TestKernels boots each kernel
-// that scripts/kernels.sh has fetched in a virtual machine (QEMU, with KVM if available), and runs
-// those two tests there, together with tests of package fs. The command guest is the virtual
+// TestMainPath, TestEAGAIN and TestWriterUnderKills run on the current kernel. TestKernels boots each
+// kernel that scripts/kernels.sh has fetched in a virtual machine (QEMU, with KVM if available), and
+// runs those tests there, together with tests of package fs. The command guest is the virtual
 // machine's init process.
 //
 // TestUnderSystemd starts a real systemd in namespaces, with this project's units. It uses both the

@@ -46,6 +46,7 @@ func plan(accelerator string) []command {
 	own = append(own, "TIERFS_TEST_SEED="+os.Getenv("TIERFS_TEST_SEED"))
 	all := []command{
 		{"main path", []string{"/bin/kernels.test", "-test.run=TestMainPath", "-test.v"}, own, 300},
+		{"late sends", []string{"/bin/kernels.test", "-test.run=TestEAGAIN", "-test.v"}, own, 900},
 		{"kills", []string{"/bin/kernels.test", "-test.run=TestWriterUnderKills", "-test.v"}, own, 3600},
 		{"memory limit", []string{"/bin/kernels.test", "-test.run=TestMemoryLimit", "-test.v"}, own, 1800},
 		{"OOM kill", []string{"/bin/kernels.test", "-test.run=TestOOMKill", "-test.v"}, append(own, groupKillVar+"=1"), 300},

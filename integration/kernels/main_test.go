@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
+	"github.com/tierfs/tierfs/integration/internal/kafkasim"
 )
 
 // Variables with which TestKernels starts this binary in a virtual machine.
@@ -26,7 +27,10 @@ const (
 // binary is the path of the tierfs under test. TestMain sets it.
 var binary string
 
-func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
+func TestMain(m *testing.M) {
+	kafkasim.Main()
+	os.Exit(buildAndRun(m))
+}
 
 func buildAndRun(m *testing.M) int {
 	if binary = os.Getenv(binaryVar); binary != "" {

@@ -24,7 +24,7 @@ const testTimeout = 50 * time.Minute
 // longReadTimeouts are settings with which no read of evicted data gives up on a slow machine.
 const longReadTimeouts = "[fetch]\ntimeout = \"30 m\"\nmax_blocked = 1000\n"
 
-// A mount is a tierfs over a directory, with a store in another directory.
+// A mount is a tierfs over a directory. Its store is another directory, unless the test chooses one.
 type mount struct {
 	t          *testing.T
 	ctx        context.Context
@@ -40,18 +40,22 @@ func newMount(t *testing.T, writes string) *mount {
 // newMountOf is newMount for another program than the tierfs under test.
 func newMountOf(t *testing.T, program, writes string) *mount {
 	t.Helper()
+	return newMountWith(t, program, writes, rig.FS(t.TempDir()), longReadTimeouts)
+}
+
+// newMountWith is newMountOf for any store and settings.
+func newMountWith(t *testing.T, program, writes string, store rig.Store, settings string) *mount {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	check(t, err)
 	m := &mount{t: t, ctx: ctx, backingDir: filepath.Join(root, "data")}
-	store := filepath.Join(root, "store")
-	for _, dir := range []string{m.backingDir, store} {
-		check(t, os.Mkdir(dir, 0o755))
-	}
+	check(t, os.Mkdir(m.backingDir, 0o755))
 	check(t, os.WriteFile(filepath.Join(m.backingDir, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644))
 	m.daemon, err = daemon.New(daemon.Options{
-		Binary: program, Dir: filepath.Join(root, "daemon"), BackingDir: m.backingDir, Settings: rig.FS(store).Settings + longReadTimeouts, Mount: fmt.Sprintf("writes = %q", writes),
+		Binary: program, Dir: filepath.Join(root, "daemon"), BackingDir: m.backingDir,
+		Settings: store.Settings + settings, Env: store.Env, Mount: fmt.Sprintf("writes = %q", writes),
 	})
 	check(t, err)
 	t.Cleanup(func() {

@@ -10,5 +10,7 @@
 // retention and the log cleaner. Unlike Kafka, it writes indexes instead of mapping them, knows no
 // producer ids, and cleans whole batches. It shares no parser with tierfs.
 //
+// A [FetchServer] simulates only the threads that serve fetches, of Kafka 4.5 or of an earlier one.
+//
 // A package that uses it calls [Main] at the beginning of its TestMain.
 package kafkasim

@@ -125,14 +125,20 @@ func (b *Broker) call(r request) ([]byte, error) {
 	return rep.Data, nil
 }
 
-// Main makes this process a broker if [Start] has started it, and otherwise returns.
+// Main makes this process a broker if [Start] or [StartFetchServer] has started it, and otherwise
+// returns.
 func Main() {
 	registerRequests()
-	dir := os.Getenv(dirVariable)
-	if dir == "" {
+	var err error
+	switch dir := os.Getenv(dirVariable); {
+	case dir != "":
+		err = serve(dir)
+	case os.Getenv(fetchesVariable) != "":
+		err = serveFetches()
+	default:
 		return
 	}
-	if err := serve(dir); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "simulated broker:", err)
 		os.Exit(1)
 	}
