@@ -198,7 +198,7 @@ test-cloud: build/kafka/classes.stamp
 # jars in DIR, which the set-up never changes.
 .PHONY: test-kafka
 BROKER_JARS = $(or $(KAFKA_LIBS),$(KAFKA_JARS))
-KAFKA_TESTS := TestEveryClient|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupLosesOneDelivery|TestStoreOutage
+KAFKA_TESTS := TestEveryClient|TestLateSends|TestLateSendsOfAFollower|TestLateSendsOfASlowStore|TestLateSendsOverAnUpgrade|TestLateSendsWithoutPrivilege|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupLosesOneDelivery|TestStoreOutage
 # Kafka 3 has no share groups.
 KAFKA_SKIP = $(if $(wildcard $(BROKER_JARS)/kafka_*-3.*.jar),-skip '^TestShareGroup')
 JDK_BIN = $(if $(JDK),$(shell realpath -m -- '$(JDK)')/bin/)

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -22,6 +23,20 @@ func (b *Broker) TLS() []string {
 		"bootstrap=" + b.secure, "client.security.protocol=SSL",
 		"client.ssl.truststore.type=PEM", "client.ssl.truststore.location=" + b.Certificate(),
 	}
+}
+
+// TLSAddress is the address of the TLS listener.
+func (b *Broker) TLSAddress() string { return b.secure }
+
+// ClientTLS returns the settings with which a Go client trusts the TLS listener.
+func (b *Broker) ClientTLS() (*tls.Config, error) {
+	certificate, err := os.ReadFile(b.Certificate())
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(certificate)
+	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}, nil
 }
 
 // Certificate is the path of the certificate of the TLS listener.

@@ -59,6 +59,13 @@ func New(partitions int32, keys int) *Ledger { return &Ledger{partitions: partit
 // Partitions returns the number of partitions.
 func (l *Ledger) Partitions() int32 { return l.partitions }
 
+// Timestamp returns the timestamp of the record with a serial number, which must have been sent.
+func (l *Ledger) Timestamp(serial int) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.entries[serial].timestamp
+}
+
 // record returns the record with a serial number. The value begins with that number.
 func (l *Ledger) record(serial int, timestamp time.Time) *kgo.Record {
 	random := rand.New(rand.NewPCG(uint64(serial), 1))

@@ -20,8 +20,9 @@ type Producer struct {
 
 // Producer returns a new producer, which the caller must close.
 func (l *Ledger) Producer(to Target, transactional bool) (*Producer, error) {
+	to.Options = append([]kgo.Opt{kgo.ProducerBatchMaxBytes(16 << 10)}, to.Options...) // the target may choose another size
 	options := []kgo.Opt{
-		kgo.DefaultProduceTopic(to.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(16 << 10),
+		kgo.DefaultProduceTopic(to.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1),
 	}
 	if transactional { // the timeout is Kafka's maximum, so that a transaction stays open for a whole test

@@ -63,13 +63,32 @@ func (l *Ledger) Verify(ctx context.Context, t Target) (records int, err error) 
 		return 0, fmt.Errorf("%s has an open transaction: %+v: %w", t.Topic, o, err)
 	}
 	for _, readCommitted := range []bool{false, true} {
-		r := reading{Ledger: l, readCommitted: readCommitted, seen: map[int]bool{}, newest: map[string]int64{}, markers: map[Position]bool{}}
+		r := l.newReading(readCommitted)
 		if err := errors.Join(r.read(ctx, t, o), r.complete(o)); err != nil {
 			return 0, fmt.Errorf("%s, read_committed %t: %w", t.Topic, readCommitted, err)
 		}
 		records = len(r.seen)
 	}
 	return records, nil
+}
+
+// VerifyFirst reads the first n records of partition 0 once, and compares them with the ledger. It
+// sends no request for offsets, and fails at the first error of a fetch. The topic must have neither
+// transactions nor compaction.
+func (l *Ledger) VerifyFirst(ctx context.Context, t Target, n int) error {
+	r := l.newReading(false)
+	err := r.read(ctx, t, Offsets{Start: map[int32]int64{0: 0}, End: map[int32]int64{0: int64(n)}})
+	if err == nil && len(r.seen) < n {
+		err = ErrMismatch
+	}
+	if err != nil {
+		return fmt.Errorf("%s gave %d of %d records: %w", t.Topic, len(r.seen), n, err)
+	}
+	return nil
+}
+
+func (l *Ledger) newReading(readCommitted bool) *reading {
+	return &reading{Ledger: l, readCommitted: readCommitted, seen: map[int]bool{}, newest: map[string]int64{}, markers: map[Position]bool{}}
 }
 
 // reading is one pass over a topic.
