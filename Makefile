@@ -206,7 +206,7 @@ test-kafka: setup
 	'$(JDK_BIN)java' -version
 	@ls '$(BROKER_JARS)'/kafka_*.jar
 	PATH="$(if $(JDK),$(JDK_BIN):)$$PATH" TIERFS_TEST_KAFKA_LIBS='$(KAFKA_LIBS)' \
-		scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -p 1 -timeout 60m \
+		scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -p 1 -timeout $(if $(TIERFS_SOAK),4h,60m) \
 		-run '^($(KAFKA_TESTS))$$' $(KAFKA_SKIP) ./integration/coldread ./integration/tiering
 
 # The Iggy scenarios against a real server, which the caller supplies, instead of the simulator.
@@ -261,7 +261,7 @@ soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./internal/volume/... ./internal/coldread ./upload ./upload/evict ./upload/loop ./fs ./fs/fusedev ./internal/daemon/supervisor ./fs/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
-	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
+	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 5h -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./internal/objstore/... ./internal/recovery/attach ./cmd/tierfs/bench ./cmd/tierfs/estimate ./upload/backup/clusterwatch ./internal/daemon/process ./internal/daemon/volumeops ./internal/daemon ./internal/broker/kafkaclient ./internal/daemon/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut

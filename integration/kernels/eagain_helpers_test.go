@@ -38,9 +38,13 @@ func newFetches(t *testing.T, kafka45 bool, settings string) *fetches {
 	store := rig.S3(p.Endpoint, s3test.Region, s3test.Bucket, s3test.AccessKey, s3test.SecretKey, "")
 	f := &fetches{mount: newMountWith(t, binary, "auto", store, oneChunk+settings), store: p}
 
-	// Each batch has a little more than 10,000 bytes, and each segment almost two chunks.
-	f.logs = f.produceBatches("orders-0", 5, 200, 2000)
+	// A download ends at a batch boundary. With batches of 4 KiB, the cached data ends with its chunk.
+	const batches, payload = 512, 798
+	f.logs = f.produceBatches("orders-0", 5, batches, payload)
 	all := slices.Sorted(maps.Keys(f.logs))
+	if size := len(f.logs[all[0]]); size != 2*cachedBytes {
+		t.Fatalf("a segment has %d bytes; want two chunks", size)
+	}
 	f.segments = all[:len(all)-1]
 	f.server, err = kafkasim.StartFetchServer(kafkasim.FetchOptions{Dir: t.TempDir(), Segments: all, Kafka45: kafka45})
 	check(t, err)

@@ -22,8 +22,8 @@ const (
 	oneChunk = "[cache]\nchunk_size = \"1 MiB\"\nreadahead_max = 0\n"
 	// neverDown keeps the daemon from taking a slow machine for an outage.
 	neverDown = "[fetch]\ntimeout = \"30 m\"\nbusy_timeout = \"10 m\"\n"
-	// shortTimeout is a timeout that an outage outlasts at once.
-	shortTimeout = "[fetch]\ntimeout = \"500 ms\"\n"
+	// shortTimeout is a timeout that an outage soon outlasts.
+	shortTimeout = "[fetch]\ntimeout = \"1 s\"\n"
 )
 
 // TestEAGAIN checks the errors that a simulated Kafka gets for sends of late data. Kernels differ in
@@ -78,7 +78,7 @@ func testOutage(t *testing.T) {
 			t.Errorf("a lookup of %s ends with %q, %v; want an I/O error", name, r.Failure, err)
 		}
 	}
-	time.Sleep(time.Second) // the outage must outlast the timeout
+	time.Sleep(1500 * time.Millisecond) // the outage must outlast the timeout
 
 	f.restoreStore()
 	for _, send := range stuck {
