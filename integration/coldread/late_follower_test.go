@@ -20,15 +20,19 @@ func followerTimeout() time.Duration {
 	if fixture.Soak() {
 		return 30 * time.Second
 	}
-	return 4 * time.Second
+	return 4500 * time.Millisecond
 }
+
+// lookupTimeout returns fetch.timeout, which has the same ratio to followerTimeout as the defaults have.
+func lookupTimeout() time.Duration { return followerTimeout() * 2 / 3 }
 
 // TestLateSendsOfAFollower begins an outage while a follower copies evicted data. The follower's other
 // partitions share that fetch, so a producer with acks=all waits for as long as the send is late.
 func TestLateSendsOfAFollower(t *testing.T) {
 	store, p := fixture.FaultyStore(t)
 	store.Env = append(store.Env, "TIERFS_STORE_SHARE=off")
-	o := lateOptions(rig.Options{Store: store, Settings: smallChunks, Broker: map[string]string{
+	settings := smallChunks + fmt.Sprintf("[fetch]\ntimeout = \"%.0f s\"\n", lookupTimeout().Seconds())
+	o := lateOptions(rig.Options{Store: store, Settings: settings, Broker: map[string]string{
 		"auto.leader.rebalance.enable": "false",
 		"replica.fetch.max.bytes":      fmt.Sprint(unalignedFetch),
 		"replica.socket.timeout.ms":    fmt.Sprint(followerTimeout().Milliseconds()),
@@ -56,7 +60,7 @@ func TestLateSendsOfAFollower(t *testing.T) {
 		leader.run(leader.listener(), func(s *lateSite) {
 			s.watchBroker()
 			r := replicas{cluster: c.In(s.T), leader: int32(1 + i), follower: int32(2 - i)}
-			limit := followerTimeout() // a plaintext send fails before the follower gives it up
+			limit := followerTimeout() + lookupTimeout() // one send fails, and then one lookup
 			if comparesRelease {
 				ofRelease := r.longestWait(s, "release")
 				s.T.Logf("with 0.10.0, the producer's longest wait is %v", ofRelease)

@@ -5,6 +5,7 @@ package kernels
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -56,6 +57,7 @@ func newFetches(t *testing.T, kafka45 bool, settings string) *fetches {
 		check(t, f.server.Kill())
 	})
 
+	f.endStartup()
 	f.tierfs("evict", "--all", f.backingDir)
 	for i, path := range f.segments {
 		wait.Eventually(t, "the descriptor of "+path+" has O_DIRECT", func() bool {
@@ -66,6 +68,22 @@ func newFetches(t *testing.T, kafka45 bool, settings string) *fetches {
 		f.cacheBeginning(i)
 	}
 	return f
+}
+
+// endStartup replaces the checkpoint of the high watermarks, as Kafka does once it serves. No read of a
+// starting broker fails.
+func (f *fetches) endStartup() {
+	f.t.Helper()
+	path := f.path("replication-offset-checkpoint")
+	content, err := os.ReadFile(path)
+	check(f.t, err)
+	wait.Eventually(f.t, "the startup ends", func() bool {
+		check(f.t, os.WriteFile(path+".tmp", content, 0o644))
+		check(f.t, os.Rename(path+".tmp", path))
+		s, err := f.daemon.Status(f.ctx)
+		check(f.t, err)
+		return len(s.BrokerStarts) == 0
+	})
 }
 
 // cacheBeginning reads the first chunk of a segment as another program, which waits for a slow machine.
@@ -165,7 +183,7 @@ func (p *pendingSend) ended() bool {
 
 func (p *pendingSend) wait() kafkasim.Result {
 	p.t.Helper()
-	wait.Eventually(p.t, "a send ends", p.ended)
+	wait.Eventually(p.t, fmt.Sprintf("the end of the send %+v", p.send), p.ended)
 	check(p.t, p.err)
 	return p.result
 }

@@ -13,8 +13,9 @@ import (
 type transfer struct {
 	Send
 	result Result
-	sent   int64 // bytes
-	socket int   // of a plaintext send
+	sent   int64  // bytes
+	socket int    // of a plaintext send
+	buffer []byte // of a TLS send; each connection has its own
 	done   chan struct{}
 }
 
@@ -26,7 +27,7 @@ func (t *threads) Send(send Send, r *Result) error {
 		return err
 	}
 	client := os.NewFile(uintptr(pair[1]), "client")
-	tr := &transfer{Send: send, socket: pair[0], done: make(chan struct{})}
+	tr := &transfer{Send: send, socket: pair[0], buffer: make([]byte, readSize), done: make(chan struct{})}
 	t.sends <- tr
 	received, err := io.ReadAll(client)
 	<-tr.done
@@ -87,7 +88,7 @@ func (t *threads) attempt(tr *transfer) (call string, err error) {
 
 	if tr.TLS {
 		for tr.sent < tr.Size && err == nil {
-			err = t.readNext(tr.Region, &tr.result)
+			err = t.readNext(tr.Region, tr.buffer, &tr.result)
 			tr.sent = int64(len(tr.result.Data))
 		}
 		return "pread", err

@@ -143,9 +143,10 @@ func (t *threads) ReadsDirectly(path string, direct *bool) error {
 
 // Lookup implements [FetchServer.Lookup].
 func (t *threads) Lookup(header Region, r *Result) error {
+	buffer := make([]byte, readSize)
 	runOn(t.handler, func() {
 		for int64(len(r.Data)) < header.Size && r.Failure == "" {
-			r.note("pread", t.readNext(header, r))
+			r.note("pread", t.readNext(header, buffer, r))
 		}
 	})
 	return nil
@@ -158,8 +159,9 @@ func (t *threads) Check(region Region, r *Result) error {
 }
 
 func (t *threads) check(region Region) (r Result) {
+	buffer := make([]byte, readSize)
 	for int64(len(r.Data)) < region.Size && r.Failure == "" && r.Delays == 0 {
-		r.note("pread", t.readNext(region, &r))
+		r.note("pread", t.readNext(region, buffer, &r))
 	}
 	if r.Failure != "" {
 		t.halt("the scheduler's " + r.Failure)
@@ -171,9 +173,9 @@ func (t *threads) check(region Region) (r Result) {
 var errEndOfFile = errors.New("unexpected end of file")
 
 // readNext appends the next part of a region to the result, with one pread(2).
-func (t *threads) readNext(region Region, r *Result) error {
+func (t *threads) readNext(region Region, buffer []byte, r *Result) error {
 	done := int64(len(r.Data))
-	buffer := make([]byte, min(readSize, region.Size-done))
+	buffer = buffer[:min(readSize, region.Size-done)]
 	n, err := unix.Pread(t.descriptor(region.Path), buffer, region.Offset+done)
 	if err != nil {
 		return err
