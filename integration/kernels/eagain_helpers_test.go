@@ -7,8 +7,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -125,14 +129,25 @@ func (f *fetches) restoreStore() {
 	check(f.t, f.store.Set(context.Background(), proxy.Pass))
 }
 
-func (f *fetches) metric(name string) int {
+// watchRequests returns a function that reports whether the store has got a request for a segment since.
+func (f *fetches) watchRequests(segment int) func() bool {
+	var requested atomic.Bool
+	baseOffset := strings.TrimSuffix(filepath.Base(f.segments[segment]), ".log")
+	f.store.HangIf(func(r *http.Request) bool {
+		if strings.Contains(r.URL.Path, baseOffset) {
+			requested.Store(true)
+		}
+		return false
+	})
+	return requested.Load
+}
+
+func (f *fetches) lateSends() int {
 	f.t.Helper()
-	value, err := f.daemon.Metric(f.ctx, name)
+	value, err := f.daemon.Metric(f.ctx, "tierfs_late_sends")
 	check(f.t, err)
 	return int(value)
 }
-
-func (f *fetches) lateSends() int { return f.metric("tierfs_late_sends") }
 
 func (f *fetches) state() kafkasim.FetchState {
 	f.t.Helper()

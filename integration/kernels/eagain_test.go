@@ -99,9 +99,9 @@ func testEarlierKafka(t *testing.T) {
 	f = newFetches(t, false, neverDown)
 	f.delayStore()
 	plaintext := f.startLate(f.acrossHole(0, false))
-	before := f.metric("tierfs_cache_misses_total")
+	requested := f.watchRequests(1)
 	tls := f.start(f.acrossHole(1, true))
-	wait.Eventually(t, "the TLS send misses the cache", func() bool { return f.metric("tierfs_cache_misses_total") > before })
+	wait.Eventually(t, "the TLS send misses the cache", requested)
 	f.restoreStore()
 	f.requireServed(plaintext)
 	if r := tls.wait(); r.Delays > 0 {
