@@ -1,8 +1,6 @@
 package fs
 
 import (
-	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -11,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume"
 )
 
@@ -105,11 +104,11 @@ func isReading(thread uint32) bool {
 	for begun, last := time.Now(), false; !last; {
 		// always check once after the timeout, even if this process stalled
 		last = time.Since(begun) >= sleepTimeout
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+		text, err := linux.ThreadLine(thread, "syscall")
 		if err != nil {
 			return false
 		}
-		number, _, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
+		number, _, _ := strings.Cut(text, " ")
 		if number != "running" {
 			call, err := strconv.Atoi(number)
 			return err == nil && readCalls[call]

@@ -73,11 +73,11 @@ func settledCall(callOf func(uint32) call, tid uint32, limit time.Duration) call
 
 // callOf returns the call in which a thread sleeps. The kernel shows it only with CAP_SYS_PTRACE.
 func callOf(tid uint32) call {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", tid))
+	line, err := linux.ThreadLine(tid, "syscall")
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
 		return call{kind: hiddenCall}
 	}
-	return parseCall(string(line))
+	return parseCall(line)
 }
 
 // parseCall decodes /proc/TID/syscall: the call's number, then its arguments in hexadecimal.

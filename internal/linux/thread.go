@@ -3,6 +3,7 @@ package linux
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -11,15 +12,22 @@ import (
 // ThreadName returns the name of a thread or process, which the kernel truncates to 15 bytes. It
 // returns "" if the thread has exited.
 func ThreadName(id uint32) string {
-	// os.ReadFile needs three times as many system calls, and each stat of a remote segment gets here.
-	fd, err := unix.Open(fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	name, _ := ThreadLine(id, "comm")
+	return name
+}
+
+// ThreadLine returns the only line of a short file in /proc/ID. os.ReadFile needs three times as many system
+// calls, and each stat of a remote segment and each attempt of a late send gets here.
+func ThreadLine(id uint32, file string) (string, error) {
+	fd, err := unix.Open("/proc/"+strconv.FormatUint(uint64(id), 10)+"/"+file, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return ""
+		return "", err
 	}
 	defer unix.Close(fd)
-	var name [64]byte // kernel threads have longer names
-	n, _ := unix.Read(fd, name[:])
-	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
+
+	var line [256]byte
+	n, err := unix.Read(fd, line[:])
+	return strings.TrimSuffix(string(line[:max(n, 0)]), "\n"), err
 }
 
 // ThreadStatus returns the fields of /proc/PID/status of a thread.
