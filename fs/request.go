@@ -74,7 +74,8 @@ func (c *connection) readRequest(interrupted <-chan struct{}, in *fuse.ReadIn, o
 	r := c.requestOf(interrupted, &in.InHeader)
 	r.direct = in.ReadFlags&readLockOwner != 0
 	r.Context = coldread.WithOrigin(c.base, coldread.Origin{
-		Thread: in.Pid, File: o.node.id, Off: int64(in.Offset), Writable: o.writes(), Direct: r.direct, Queued: isQueued(in, o),
+		Thread: in.Pid, File: o.node.id, Off: int64(in.Offset), Size: int64(in.Size),
+		Writable: o.writes(), Direct: r.direct, Queued: isQueued(in, o),
 	})
 	return r
 }

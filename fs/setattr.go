@@ -48,8 +48,8 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 	}
 	fillAttrOut(&st, out)
 	// The kernel uses the attributes in this reply even after a notification, so they must expire
-	// immediately.
-	if f.writeback.mustRehydrate(n) || f.writeback.announcesWrites(n) || f.aborts.Pending(n.id) {
+	// immediately. A write(2) to a remote file, or an fstat(2) of it, may have to reach tierfs.
+	if (n.file != nil && isRemote(n.file)) || f.writeback.announcesWrites(n) {
 		out.SetTimeout(0)
 	}
 	f.forceGetAttr(n)

@@ -72,8 +72,17 @@ func (a *Aborts) Resume(ctx context.Context, table AbortTable) {
 // kernel's cached attributes of the file before it fails the READ, and keep them invalid while
 // Pending is true. When ctx is done, the abort is left to the next daemon.
 func (a *Aborts) Begin(ctx context.Context, tid uint32, file uint64) {
+	if a.has(tid, file) { // the thread is no sender, because the fstat(2) of a send would have failed
+		return
+	}
 	a.count(tid, file, 1)
 	a.watch(ctx, tid, file)
+}
+
+func (a *Aborts) has(tid uint32, file uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.pending[file][tid] > 0
 }
 
 // watch ends an abort in the background when the thread's connection is closed.
@@ -131,10 +140,7 @@ func (a *Aborts) Pending(file uint64) bool {
 // path never fails, because it does not belong to a send, and Kafka would take its log directory
 // offline.
 func (a *Aborts) Refuses(tid uint32, file uint64) bool {
-	a.mu.Lock()
-	aborts := a.pending[file][tid]
-	a.mu.Unlock()
-	if aborts == 0 {
+	if !a.has(tid, file) {
 		return false
 	}
 	c := settledCall(callOf, tid, settleTime)

@@ -30,11 +30,15 @@ import (
 //	a fetch of a walked partition      the segment up to the hole
 //	any fetch, while the store is      all segments of the walked partitions, up to their last byte that
 //	unavailable                        is not cached
+//	the same, with many late sends     also each lookup after which a usual send is not cached
 
 const (
 	// walkTTL is how long a partition counts as walked, and how long its barriers last without a READ that
 	// they stop. That is the longest time between two fetches with the default max.poll.interval.ms.
 	walkTTL = 5 * time.Minute
+	// manyLateSends is the number of late sends from which an outage admits no further ones. A consumer of
+	// many partitions would leave one behind in each, and each costs its thread a READ in every pass.
+	manyLateSends = 32
 	// maxBarriers is the number of barriers that are remembered for one segment.
 	maxBarriers = 256
 )
@@ -83,37 +87,50 @@ func (s *Segment) barrierAt(off int64) (_ barrier, found bool) {
 
 // passBarriers waits for the holes of all barriers that cover a read of a batch header.
 func (p *Policy) passBarriers(ctx context.Context, o Origin, r Request) error {
-	for {
-		b, found := r.Segment.barrierAt(r.Off)
-		isSuspended := !found && p.walks.suspended.Load() && p.walks.has(r.Partition)
-		if isSuspended {
-			b = barrier{hole: span{p.opt.Cache.LastMissing(r.Object), 1}, since: time.Now()}
-			found = r.Off < b.hole.off
-		}
-		if !found {
-			return nil
-		}
-
-		read := &coldRead{Request: r, p: p, origin: o, position: position{start: r.Off}}
-		read.classify()
-		if read.plan.reader != lookupReader {
-			return nil
-		}
-
-		read.facts.lateFor = time.Since(b.since)
-		read.get = func(ctx context.Context) error { return p.opt.Cache.Prefetch(ctx, r.Object, b.hole.off, b.hole.size) }
-		if err := read.lookup(ctx); err != nil {
-			if p.walks.has(r.Partition) {
-				read.failed(b.hole, err)
-			}
+	for b, found := r.Segment.barrierAt(r.Off); found; b, found = r.Segment.barrierAt(r.Off) {
+		if passed, err := p.awaitHole(ctx, o, r, b); !passed {
 			return err
 		}
-
 		r.Segment.removeBarrier(b.hole)
-		if isSuspended {
-			p.walks.suspended.Store(false)
-		}
 	}
+	if !p.walks.suspended.Load() {
+		return nil
+	}
+
+	b := barrier{since: time.Now()}
+	switch {
+	case p.walks.has(r.Partition):
+		b.hole = span{p.opt.Cache.LastMissing(r.Object), 1}
+	case p.LateSends() >= manyLateSends:
+		b.hole = span{r.Off, min(usualSend, r.Object.Size-r.Off)}
+	}
+	if b.hole.end() <= r.Off {
+		return nil
+	}
+
+	passed, err := p.awaitHole(ctx, o, r, b)
+	if passed && p.storeResponds("") {
+		p.walks.suspended.Store(false)
+	}
+	return err
+}
+
+// awaitHole waits for the hole of a barrier as if it were the READ's own bytes, and reports whether that has
+// arrived. A READ that is no lookup does not wait.
+func (p *Policy) awaitHole(ctx context.Context, o Origin, r Request, b barrier) (passed bool, _ error) {
+	read := &coldRead{Request: r, p: p, origin: o}
+	read.classify()
+	if read.plan.reader != lookupReader {
+		return false, nil
+	}
+
+	read.facts.lateFor = time.Since(b.since)
+	read.get = func(ctx context.Context) error { return p.opt.Cache.Prefetch(ctx, r.Object, b.hole.off, b.hole.size) }
+	err := read.lookup(ctx)
+	if err != nil && p.walks.has(r.Partition) {
+		read.failed(b.hole, err)
+	}
+	return err == nil, err
 }
 
 // failed records that a READ of a fetch has failed with err because of the hole.
@@ -143,8 +160,8 @@ func (r *coldRead) failed(hole span, err error) {
 
 // walks are the partitions in which the daemon has recently seen a walk.
 type walks struct {
-	// suspended is set from the first failed fetch of an outage until a walked partition has got data again.
-	// Each of them would otherwise fail a fetch of its own when its group reaches uncached data, and several
+	// suspended is set from the first failed fetch of an outage until a lookup that it has stopped gets data again.
+	// Each walked partition would otherwise fail a fetch of its own when its group reaches uncached data, and several
 	// of those fetches can include the same record.
 	suspended atomic.Bool
 

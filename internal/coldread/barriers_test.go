@@ -29,6 +29,13 @@ func (c *holeyCache) TryReadAt(_ chunkcache.Object, b []byte, off int64) bool {
 	return off+int64(len(b)) <= firstMissing || off >= c.tailAt
 }
 
+func (c *holeyCache) Prefetch(ctx context.Context, o chunkcache.Object, off, n int64) error {
+	if off+n <= firstMissing {
+		return nil
+	}
+	return c.fakeCache.Prefetch(ctx, o, off, n)
+}
+
 func (c *holeyCache) LastMissing(chunkcache.Object) int64 { return c.tailAt - 1 }
 
 func newHoleyKafka(t *testing.T) *fakeKafka {
@@ -282,6 +289,29 @@ func TestWalkExpires(t *testing.T) {
 		k.beginOutage()
 		if k.canLookUp(800<<20) || !k.canLookUp(0) {
 			t.Error("exactly the uncached lookups are to fail")
+		}
+	})
+}
+
+// A consumer of many partitions does not leave a stuck TLS send behind in each.
+func TestManyLateSendsAdmitNoMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newHoleyKafka(t)
+		k.beginOutage()
+		k.blocked.Store(4)
+		k.canLookUp(800 << 20)
+
+		for connection := range int64(manyLateSends) {
+			k.segment = new(Segment)
+			if !k.canLookUp(firstMissing - pipe) {
+				t.Fatalf("a lookup has failed beside %d late sends", connection)
+			}
+			k.attempt(k.network, call{kind: tlsCall, connection: connection}, firstMissing, tlsRead)
+		}
+
+		k.segment = new(Segment)
+		if k.canLookUp(firstMissing-pipe) || !k.canLookUp(firstMissing-2*batch) {
+			t.Error("exactly the lookups whose send is not cached are to fail")
 		}
 	})
 }

@@ -71,7 +71,7 @@ func (r *coldRead) findServingStep() fetchStep {
 	isTLS := r.position.continuesTLS || (r.call.kind == tlsCall && role != requestHandler)
 	isReadAhead := !r.call.readsFile() && !p.mayBeHeader(r.Request)
 	if role != networkThread && !isTLS && !isReadAhead {
-		if r.call.kind == lookupCall {
+		if r.call.kind == lookupCall && role == idleHandler {
 			p.threads.advance(o.Thread, requestHandler)
 		}
 		return lookupStep

@@ -60,6 +60,8 @@ func newFakeKafka(t *testing.T, v version) *fakeKafka {
 	})
 	k.Opened(k.handler, Opening{Segment: new(Segment), Created: true})
 
+	k.set(k.handler, call{kind: parkedCall})
+	k.threads.advance(k.handler, idleHandler)
 	k.kafkas.inspect = func(uint32) (version, error) {
 		if v == unknownVersion {
 			return v, errNoJar
@@ -126,15 +128,15 @@ func (k *fakeKafka) set(tid uint32, c call) {
 	k.calls[tid] = c
 }
 
-func (k *fakeKafka) context(tid uint32, off int64) context.Context {
-	return WithOrigin(k.t.Context(), Origin{Thread: tid, File: segmentNode, Off: off, Writable: true, Direct: !k.buffered})
+func (k *fakeKafka) context(tid uint32, off int64, size int) context.Context {
+	return WithOrigin(k.t.Context(), Origin{Thread: tid, File: segmentNode, Off: off, Size: int64(size), Writable: true, Direct: !k.buffered})
 }
 
 // read makes a READ from within a call, and returns how long it took.
 func (k *fakeKafka) read(tid uint32, c call, off int64, size int) (time.Duration, error) {
 	k.set(tid, c)
 	began := time.Now()
-	err := k.Read(k.context(tid, off), Request{
+	err := k.Read(k.context(tid, off, size), Request{
 		Segment: k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, size), Off: off,
 		ReadLocal: k.readLocal, Partition: k.partition,
 	})
@@ -155,7 +157,7 @@ func (k *fakeKafka) attempt(tid uint32, c call, off int64, size int) Reply {
 	if err == nil {
 		return served
 	}
-	return k.Reply(k.context(tid, off), err)
+	return k.Reply(k.context(tid, off, size), err)
 }
 
 // send repeats a READ of the network thread as Kafka does, with an fstat(2) before each attempt. It

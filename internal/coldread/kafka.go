@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/linux"
 )
 
 // version says how a process reacts if a read of a TLS send returns no data.
@@ -112,6 +114,22 @@ func (p *Policy) servingVersion(tid uint32) version {
 	return v
 }
 
+// mayHalt reports whether a thread belongs to a Kafka that is not known to be older than 4.5.
+func (p *Policy) mayHalt(tid uint32) bool {
+	process, found, _, _ := p.startups.lookUp(tid, time.Now())
+	if !found {
+		return false
+	}
+	v, _ := p.kafkas.versionOf(process)
+	return v == since45 || (v == unknownVersion && hasKafkasName(process))
+}
+
+// hasKafkasName reports whether a process is a JVM, or Kafka's native image.
+func hasKafkasName(p process) bool {
+	name := linux.ThreadName(p.pid)
+	return name == "java" || name == "kafka.Kafka"
+}
+
 // isKafka reports whether the volume's broker is Kafka.
 func (p *Policy) isKafka() bool {
 	rules := p.opt.Rules()
@@ -166,7 +184,7 @@ func (p *Policy) Uninspected() error {
 		k.mu.Unlock()
 
 		// Any program can open a segment for writing.
-		isBroker := v != unknownVersion || entry.serves.Load() || isJVM(process)
+		isBroker := v != unknownVersion || entry.serves.Load() || hasKafkasName(process)
 		switch {
 		case isBroker && err != nil:
 			return fmt.Errorf("process %d: %w", process.pid, err)

@@ -29,6 +29,7 @@ func (*lateError) Unwrap() error { return ErrLate }
 // download is the wait for the bytes of a late READ. Segment.mu guards its fields.
 type download struct {
 	span
+	key   string        // of the object; a segment can have several copies
 	from  int64         // where the first of the sends began that need the bytes
 	ended chan struct{} // closed after the data has arrived, or failure is set
 	// failure is returned to the sends for failureTTL. The next one then begins another download.
@@ -46,7 +47,7 @@ func (r *coldRead) sendLater() error {
 		return d.failure != nil && now.Sub(d.failure.at) > failureTTL
 	})
 
-	i := slices.IndexFunc(s.downloads, func(d *download) bool { return d.span == r.span() })
+	i := slices.IndexFunc(s.downloads, func(d *download) bool { return d.span == r.span() && d.key == r.Object.Key })
 	if i < 0 {
 		i = len(s.downloads)
 		s.downloads = append(s.downloads, r.beginDownload())
@@ -63,7 +64,7 @@ func (r *coldRead) sendLater() error {
 // beginDownload starts the goroutine that waits for the bytes of a READ. The caller holds Segment.mu.
 func (r *coldRead) beginDownload() *download {
 	p := r.p
-	d := &download{span: r.span(), from: r.position.start, ended: make(chan struct{})}
+	d := &download{span: r.span(), key: r.Object.Key, from: r.position.start, ended: make(chan struct{})}
 
 	// The READ's own buffer is reused after the reply.
 	waiter := &coldRead{Request: r.Request, p: p, origin: r.origin, facts: r.facts}
@@ -132,6 +133,16 @@ type attempt struct {
 	at    time.Time
 }
 
+// next returns the attempt that follows a.
+func (a attempt) next(o Origin, now time.Time) attempt {
+	if a.file != o.File || a.off != o.Off {
+		a = attempt{file: o.File, off: o.Off}
+	}
+	a.count++
+	a.at = now
+	return a
+}
+
 // pace records an attempt of a late send, and waits if it is this send's turn. arrived may be nil.
 func (p *passes) pace(o Origin, c call, arrived <-chan struct{}) {
 	if !p.mustWait(o, c, time.Now()) {
@@ -153,17 +164,12 @@ func (p *passes) mustWait(o Origin, c call, now time.Time) bool {
 		thread = &pass{sends: map[int64]attempt{}}
 		p.byThread[o.Thread] = thread
 	}
-	a := thread.sends[c.connection]
-	if a.file != o.File || a.off != o.Off {
-		a = attempt{file: o.File, off: o.Off}
-	}
-
-	a.count++
+	a := thread.sends[c.connection].next(o, now)
 	waits := a.count > 2 && a.waits == thread.waits
 	if waits {
 		thread.waits++
 	}
-	a.waits, a.at = thread.waits, now
+	a.waits = thread.waits
 	thread.sends[c.connection] = a
 	return waits
 }

@@ -17,12 +17,14 @@ func (r *coldRead) lookup(ctx context.Context) error {
 	tid := r.origin.Thread
 	r.facts.lookupsTimeOut = time.Since(time.Unix(0, p.timedOut.Load())) < retryWithin
 	if failed := r.Segment.recentFailure(r.span()); failed != nil {
-		if IsFinal(failed.err) {
+		repeatsAfterProbe := failed.tid == tid && p.Probes(r.origin.File)
+		if IsFinal(failed.err) || repeatsAfterProbe {
 			return failed.err
 		}
 
-		// A client retries on another handler and without a backoff. A brief wait slows that loop down.
-		waitsBriefly := r.facts.lookupsTimeOut && failed.tid != tid
+		// A client retries on another handler and without a backoff. A brief wait in a free slot slows that
+		// loop down. Any other wait would delay the requests that are queued behind it.
+		waitsBriefly := r.facts.lookupsTimeOut && failed.tid != tid && p.hasSlotsFor(1)
 		if !waitsBriefly && !p.storeResponds(r.Object.Key) {
 			return failed.err
 		}

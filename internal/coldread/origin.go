@@ -4,9 +4,9 @@ import "context"
 
 // Origin is what the kernel says about the thread and the descriptor of a request.
 type Origin struct {
-	Thread uint32 // 0 if the thread is unknown, or in another PID namespace
-	File   uint64 // the kernel's number for the file
-	Off    int64  // of a READ
+	Thread    uint32 // 0 if the thread is unknown, or in another PID namespace
+	File      uint64 // the kernel's number for the file
+	Off, Size int64  // of a READ
 	// Writable is set if the descriptor is open for writing, as each of Kafka's is.
 	Writable bool
 	// Direct is set if the READ bypasses the page cache. It then has the offset and the size of its

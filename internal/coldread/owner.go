@@ -127,8 +127,6 @@ func (p *Policy) BrokerPID() int {
 	}
 
 	slices.SortFunc(running, func(a, b process) int { return cmp.Compare(a.started, b.started) })
-	jvm := slices.IndexFunc(running, isJVM)
+	jvm := slices.IndexFunc(running, hasKafkasName)
 	return int(running[max(jvm, 0)].pid)
 }
-
-func isJVM(p process) bool { return linux.ThreadName(p.pid) == "java" }

@@ -126,7 +126,7 @@ func New(opt Options) *Policy {
 
 	p.kafkas = kafkas{inspect: inspectJars, byProcess: map[process]*kafka{}}
 	p.threads = threads{callOf: callOf, listAll: p.servingThreads, roles: map[uint32]role{}}
-	p.probes.files = map[uint32]uint64{}
+	p.probes = probes{files: map[uint32]uint64{}, proved: map[uint32]time.Time{}, checks: map[uint32]attempt{}}
 	p.passes.byThread = map[uint32]*pass{}
 	p.walks.last = map[linux.Handle]time.Time{}
 

@@ -3,6 +3,7 @@ package coldread
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,15 +19,16 @@ import (
 //
 //	thread and call                            direct READ     other READ
 //	hidden, a startup, never retries           Wait            Wait
-//	kafka-scheduler-N                          Again           Wait
+//	kafka-scheduler-N                          Again (b)       Wait
 //	sendfile(2)                                Fail (a)        Fail
 //	pread(2), Kafka before 4.5                 Abort or Fail   Abort or Fail
 //	pread(2), Kafka 4.5, may be a TLS send     Again           Wait
 //	pread(2), Kafka 4.5, proved to be no send  Fail            Wait
 //	pread(2), unknown version                  Wait            Wait
-//	a thread that serves no clients            Fail            Fail
+//	another thread before 4.5, another program Fail            Fail
 //
 //	(a) Again while the data can still come.
+//	(b) Fail once it has proved that it checks no send.
 
 // Reply is what a thread may be told about a read that has no data.
 type Reply uint8
@@ -40,8 +42,13 @@ const (
 	Wait // no reply; the caller reads again after a backoff
 )
 
-// checkBackoff delays EAGAIN for a scheduler thread, which repeats most of its reads at once.
-const checkBackoff = 10 * time.Millisecond
+const (
+	// checkBackoff delays EAGAIN for a scheduler thread.
+	checkBackoff = 10 * time.Millisecond
+	// maxChecks is how often in a row one scheduler thread may check the same bytes, each within proofTTL.
+	// Each check needs a failed send of its own, and barriers stop the retries of those.
+	maxChecks = 100
+)
 
 // Reply decides what follows the error of a read with the origin in ctx. It may wait for a few milliseconds.
 func (p *Policy) Reply(ctx context.Context, err error) Reply {
@@ -57,20 +64,34 @@ func (p *Policy) Reply(ctx context.Context, err error) Reply {
 		return p.replyToHidden(o)
 	}
 
+	rules := p.opt.Rules()
 	name := linux.ThreadName(o.Thread)
 	isUnreadable := name == "" && threadExists(o.Thread)
 	switch {
 	case isUnreadable, layout.GivesUp(name), o.Writable && p.Starting(o.Thread):
 		return Wait
-	case p.opt.Rules().ChecksSends(name) && o.Direct:
-		clock.Sleep(ctx, checkBackoff)
-		return Again
-	case p.opt.Rules().ChecksSends(name):
-		return Wait
-	case p.opt.Rules().ServesClients(name):
+	case rules.ChecksSends(name):
+		return p.replyToScheduler(ctx, o)
+	case rules.ServesClients(name):
+		return p.replyToServing(o, err)
+	case o.Writable && p.mayHalt(o.Thread): // a later Kafka may give its network threads another name
 		return p.replyToServing(o, err)
 	}
 	return Fail
+}
+
+// replyToScheduler is the part of Reply for a thread kafka-scheduler-N. Its check of a failed send ends
+// after EAGAIN. Its retention repeats the read of a header for ever, and holds the log's lock meanwhile
+// (UnifiedLog.maybeIncrementFirstUnstableOffset). It survives an error.
+func (p *Policy) replyToScheduler(ctx context.Context, o Origin) Reply {
+	if !o.Direct {
+		return Wait
+	}
+	if (span{size: o.Size}).isHeader() && p.probes.countRepeats(o) > maxChecks {
+		return Fail
+	}
+	clock.Sleep(ctx, checkBackoff)
+	return Again
 }
 
 // replyToHidden is the part of Reply for a thread in another PID namespace.
@@ -91,7 +112,7 @@ func (p *Policy) replyToServing(o Origin, err error) Reply {
 		return Wait
 	case c.kind == sendfileCall:
 		return Fail
-	case v == before45 && c.kind == lookupCall && role != networkThread && !errors.Is(err, errSend):
+	case v == before45 && c.kind == lookupCall && role == requestHandler && !errors.Is(err, errSend):
 		return Fail
 	case v == before45:
 		return Abort
@@ -100,7 +121,7 @@ func (p *Policy) replyToServing(o Origin, err error) Reply {
 	case role == networkThread:
 		p.passes.pace(o, c, nil)
 		return Again
-	case p.probes.repeats(o):
+	case p.probes.isNoSend(o):
 		return Fail
 	}
 	return Again
@@ -113,7 +134,7 @@ func (p *Policy) ChangeMustWait(tid uint32) bool {
 		return p.isKafka() && p.kafkas.sawHidden.Load()
 	}
 	name := linux.ThreadName(tid)
-	return p.isKafka() && (layout.GivesUp(name) || p.opt.Rules().ServesClients(name))
+	return p.isKafka() && (layout.GivesUp(name) || p.opt.Rules().ServesClients(name) || p.mayHalt(tid))
 }
 
 // probes prove that a pread(2) of Kafka 4.5 is no send. Neither the thread's name nor the size of the read
@@ -125,21 +146,45 @@ func (p *Policy) ChangeMustWait(tid uint32) bool {
 type probes struct {
 	active atomic.Bool // files is not empty
 
-	mu    sync.Mutex        // guards files; a leaf lock
-	files map[uint32]uint64 // the file for which each thread has got EAGAIN
+	mu     sync.Mutex           // guards the following fields; a leaf lock
+	files  map[uint32]uint64    // the file for which each thread has got EAGAIN
+	proved map[uint32]time.Time // when a thread last repeated its read
+	checks map[uint32]attempt   // the last failed read of each scheduler thread
 }
 
-// repeats reports whether a failed read repeats one that has got EAGAIN. Otherwise it begins a probe.
-func (p *probes) repeats(o Origin) bool {
-	if p.end(o.Thread, o.File) {
+// proofTTL is how long a thread that has repeated a read counts as no network thread. Its id can be reused later.
+const proofTTL = time.Second
+
+// isNoSend reports whether a failed read is proved to be no send. Otherwise it begins a probe.
+func (p *probes) isNoSend(o Origin) bool {
+	repeats := p.end(o.Thread, o.File)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	now := time.Now()
+	maps.DeleteFunc(p.proved, func(_ uint32, at time.Time) bool { return now.Sub(at) >= proofTTL })
+	if repeats {
+		p.proved[o.Thread] = now
+	}
+	if _, isProved := p.proved[o.Thread]; isProved {
 		return true
 	}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.files[o.Thread] = o.File
 	p.active.Store(true)
 	return false
+}
+
+// countRepeats returns how often in a row a scheduler thread has failed to read the same bytes.
+func (p *probes) countRepeats(o Origin) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	now := time.Now()
+	maps.DeleteFunc(p.checks, func(_ uint32, a attempt) bool { return now.Sub(a.at) >= proofTTL })
+	a := p.checks[o.Thread].next(o, now)
+	p.checks[o.Thread] = a
+	return a.count
 }
 
 // end reports whether a thread had a probe for the file, and ends it.

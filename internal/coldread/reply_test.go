@@ -19,21 +19,23 @@ func TestReply(t *testing.T) {
 		call             call
 		direct, buffered Reply
 	}{
-		"another namespace":       {since45, "", call{}, Wait, Wait},
-		"no privilege":            {before45, servingName, hidden, Wait, Wait},
-		"the cleaner":             {before45, cleaner, pread(1 << 20), Wait, Wait},
-		"the scheduler":           {since45, scheduler, pread(tlsRead), Again, Wait},
-		"a plaintext send":        {since45, servingName, sendfile(1), Fail, Fail},
-		"an old TLS send":         {before45, servingName, pread(tlsRead), Abort, Abort},
-		"its end":                 {before45, servingName, pread(100), Abort, Abort},
-		"an old lookup":           {before45, servingName, pread(61), Fail, Fail},
-		"an old running thread":   {before45, servingName, call{}, Abort, Abort},
-		"a TLS send":              {since45, servingName, pread(tlsRead), Again, Wait},
-		"its end, or a lookup":    {since45, servingName, pread(61), Again, Wait},
-		"a running thread":        {since45, servingName, call{}, Again, Wait},
-		"an unknown version":      {unknownVersion, servingName, pread(61), Wait, Wait},
-		"its plaintext send":      {unknownVersion, servingName, sendfile(1), Wait, Wait},
-		"a thread of no client's": {since45, "executor-Fetch", pread(61), Fail, Fail},
+		"another namespace":         {since45, "", call{}, Wait, Wait},
+		"no privilege":              {before45, servingName, hidden, Wait, Wait},
+		"the cleaner":               {before45, cleaner, pread(1 << 20), Wait, Wait},
+		"the scheduler":             {since45, scheduler, pread(tlsRead), Again, Wait},
+		"a plaintext send":          {since45, servingName, sendfile(1), Fail, Fail},
+		"an old TLS send":           {before45, servingName, pread(tlsRead), Abort, Abort},
+		"its end":                   {before45, servingName, pread(100), Abort, Abort},
+		"the same size as a header": {before45, servingName, pread(61), Abort, Abort},
+		"an old running thread":     {before45, servingName, call{}, Abort, Abort},
+		"a TLS send":                {since45, servingName, pread(tlsRead), Again, Wait},
+		"its end, or a lookup":      {since45, servingName, pread(61), Again, Wait},
+		"a running thread":          {since45, servingName, call{}, Again, Wait},
+		"an unknown version":        {unknownVersion, servingName, pread(61), Wait, Wait},
+		"its plaintext send":        {unknownVersion, servingName, sendfile(1), Wait, Wait},
+		"another old thread":        {before45, "executor-Fetch", pread(61), Fail, Fail},
+		"a renamed thread":          {since45, "network-0", pread(tlsRead), Again, Wait},
+		"another program":           {unknownVersion, "dd", pread(tlsRead), Fail, Fail},
 	} {
 		for buffered, want := range map[bool]Reply{false: tc.direct, true: tc.buffered} {
 			synctest.Test(t, func(t *testing.T) {
@@ -46,7 +48,7 @@ func TestReply(t *testing.T) {
 				k.set(tid, tc.call)
 
 				// The error need not come from the policy.
-				if got := k.Reply(k.context(tid, 0), errors.New("the segment is quarantined")); got != want {
+				if got := k.Reply(k.context(tid, 0, 0), errors.New("the segment is quarantined")); got != want {
 					t.Errorf("%s, buffered %v: reply %d, want %d", name, buffered, got, want)
 				}
 			})
@@ -59,7 +61,7 @@ func TestStartupWaitsForALostObject(t *testing.T) {
 	k := newFakeKafka(t, since45)
 	tid := newThread(t, "pool-1-thread-1")
 	k.Opened(tid, Opening{Segment: new(Segment)})
-	if got := k.Reply(k.context(tid, 0), objstore.ErrNotFound); got != Wait {
+	if got := k.Reply(k.context(tid, 0, 0), objstore.ErrNotFound); got != Wait {
 		t.Errorf("the startup gets reply %d", got)
 	}
 	for _, tid := range []uint32{Caller(otherProgram(t)), 0} {
@@ -82,6 +84,10 @@ func TestProbe(t *testing.T) {
 			if got := k.attempt(k.handler, pread(shortHeader), 0, shortHeader); got != Fail || k.Probes(segmentNode) {
 				t.Fatalf("its repetition gets reply %d, and probes: %v", got, k.Probes(segmentNode))
 			}
+			if got := k.attempt(k.handler, pread(shortHeader), 0, shortHeader); got != Fail {
+				t.Fatalf("the thread's next lookup gets reply %d", got)
+			}
+			time.Sleep(proofTTL)
 		}
 
 		// The daemon has not seen the send before its last read, as after a takeover.
@@ -119,6 +125,58 @@ func TestEndOfATLSSend(t *testing.T) {
 			began := time.Now()
 			if got := k.attempt(k.network, pread(61), tlsRead, 61); got != want || time.Since(began) > firstBudget {
 				t.Errorf("version %d: reply %d after %v", v, got, time.Since(began))
+			}
+		})
+	}
+}
+
+// Before 4.5, a lookup needs no abort once its thread has been seen waiting for a request.
+func TestOldLookupFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeKafka(t, before45)
+		k.cache.fetch = failing(objstore.ErrNotFound)
+		for tid, want := range map[uint32]Reply{k.handler: Fail, k.network: Abort} {
+			if got := k.attempt(tid, pread(61), 0, 61); got != want {
+				t.Errorf("reply %d, want %d", got, want)
+			}
+		}
+	})
+}
+
+// The repetition after a probe does not wait for the timeout again.
+func TestProbedLookupWaitsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeKafka(t, since45)
+		began := time.Now()
+		first, second := k.attempt(k.handler, pread(61), 0, 61), k.attempt(k.handler, pread(61), 0, 61)
+		if first != Again || second != Fail || time.Since(began) != k.timeout() {
+			t.Errorf("the replies %d and %d after %v", first, second, time.Since(began))
+		}
+	})
+}
+
+// Retention, which holds a log's lock, gets an error in the end. Checks of failed sends never do.
+func TestScheduler(t *testing.T) {
+	for name, tc := range map[string]struct {
+		size  int
+		pause time.Duration
+		want  Reply
+	}{
+		"retention":                   {shortHeader, 0, Fail},
+		"checks":                      {tlsRead, 0, Again},
+		"checks with a header's size": {shortHeader, retryWithin, Again},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			k := newFakeKafka(t, since45)
+			k.beginOutage()
+			tid := newThread(t, "kafka-scheduler")
+			got := Again
+			for i := 0; i < 3*maxChecks && got == Again; i++ {
+				time.Sleep(tc.pause)
+				got = k.attempt(tid, pread(tc.size), 0, tc.size)
+			}
+			if got != tc.want {
+				t.Errorf("%s: reply %d", name, got)
 			}
 		})
 	}

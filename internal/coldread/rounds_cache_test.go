@@ -107,7 +107,7 @@ func lookUpTime(t *testing.T, oldest bool, read, partitions int) (waits int, dow
 		}
 		k := newFakeKafka(t, since45)
 		k.opt.Cache, k.opt.PrefetchTargets = cache, cache.PrefetchHeaders
-		ctx := k.context(k.handler, 0)
+		ctx := k.context(k.handler, 0, 0)
 
 		began := time.Now()
 		for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(partitions)[:read] {

@@ -108,7 +108,7 @@ func TestWaitHasTheLimitsOfARead(t *testing.T) {
 			search := func(ctx context.Context) error { return after(200*time.Millisecond)(ctx, chunkcache.Object{}) }
 
 			began := time.Now()
-			err := k.Wait(k.context(k.network, 0), request(k.segment), search)
+			err := k.Wait(k.context(k.network, 0, 10), request(k.segment), search)
 			if (err == nil) != tc.ok || time.Since(began) != tc.took {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}

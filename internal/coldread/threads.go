@@ -27,7 +27,7 @@ type role uint8
 const (
 	unknownRole    role = iota
 	idleHandler         // seen waiting for a request or a lock
-	requestHandler      // seen reading what has the size of a batch header
+	requestHandler      // also seen reading what has the size of a batch header
 	networkThread       // seen polling its connections, in sendfile(2), or at the beginning of a send
 )
 
@@ -45,6 +45,13 @@ type threads struct {
 
 // inspect returns the system call in which the thread of a READ waits, and the thread's role.
 func (t *threads) inspect(o Origin) (call, role) {
+	// In an outage, clients repeat their lookups a thousand times a second. For a request handler, the call
+	// would show no more than the READ.
+	isHeader := o.Direct && span{size: o.Size}.isHeader()
+	if isHeader && t.roleOf(o.Thread) == requestHandler {
+		return call{kind: lookupCall}, requestHandler
+	}
+
 	limit := readAheadSettleTime
 	if o.Direct {
 		limit = settleTime

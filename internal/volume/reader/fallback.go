@@ -80,7 +80,9 @@ func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, wai
 		tried = append(tried, now.from.UploadID)
 		next, ok := r.nextCopy(ctx, waiting, rec, tried)
 		if !ok {
-			f.State().fallback.Store(&fallback{of: rec, from: now.from, cause: fault})
+			if f.State().currentCopy(rec).from == now.from { // another reader may have had the time to find a copy
+				f.State().fallback.Store(&fallback{of: rec, from: now.from, cause: fault})
+			}
 			return false
 		}
 		now = fallback{of: rec, from: next}
