@@ -27,12 +27,12 @@ func TestColdLog(t *testing.T) {
 	unavailable := func(key string) error { return fmt.Errorf("%w: no response for %s", coldread.ErrUnavailable, key) }
 	fail := func(n *node, off int64, key string) {
 		t.Helper()
-		if !l.failed("read", coldRead{n, off, 4096}, unavailable(key), now) {
+		if !l.failed(coldRead{n, off, 4096}, unavailable(key), now) {
 			t.Error("the error of an unreachable store is left to the caller to log")
 		}
 	}
 
-	if l.failed("read", coldRead{a, 0, 4096}, fmt.Errorf("%w: k", objstore.ErrBadObject), now) || l.failed("read", coldRead{a, 0, 4096}, errors.New("other"), now) {
+	if l.failed(coldRead{a, 0, 4096}, fmt.Errorf("%w: k", objstore.ErrBadObject), now) || l.failed(coldRead{a, 0, 4096}, errors.New("other"), now) {
 		t.Error("an object that is bad was taken for an outage")
 	}
 	wantLogged()

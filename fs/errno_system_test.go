@@ -33,15 +33,15 @@ func TestChangeStatus(t *testing.T) {
 func TestColdStatus(t *testing.T) {
 	f := unmounted(t)
 	for _, err := range []error{unix.ENOENT, unix.ENOSPC, io.EOF, objstore.ErrAuth, coldread.ErrUnavailable} {
-		if got := f.coldStatus("read", coldRead{}, err); unix.Errno(got) != unix.EIO {
+		if got := f.coldStatus(coldRead{}, err); unix.Errno(got) != unix.EIO {
 			t.Errorf("%v: got %v", err, got)
 		}
 	}
-	if got := f.coldStatus("read", coldRead{}, context.Canceled); unix.Errno(got) != unix.EINTR {
+	if got := f.coldStatus(coldRead{}, context.Canceled); unix.Errno(got) != unix.EINTR {
 		t.Errorf("caller killed: got %v", got)
 	}
 	failures := f.readFailures.all.Reads
-	got := f.coldStatus("read", coldRead{}, coldread.ErrSendDeferred)
+	got := f.coldStatus(coldRead{}, coldread.ErrSendDeferred)
 	if unix.Errno(got) != unix.EIO || f.readFailures.all.Reads != failures {
 		t.Errorf("a deferred send: got %v, and %d more failures", got, f.readFailures.all.Reads-failures)
 	}

@@ -2,7 +2,6 @@ package pagecache
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -35,7 +34,7 @@ func TestFlush(t *testing.T) {
 		t.Fatal(err)
 	}
 	inode := info.Sys().(*syscall.Stat_t).Ino
-	f := New(dir, os.Environ(), slog.New(slog.DiscardHandler))
+	f := New(dir, os.Environ())
 	defer f.Close()
 	if err := f.Flush(t.Context(), "file", inode+1); err == nil || !strings.Contains(err.Error(), "is now inode") {
 		t.Errorf("another file of that name: %v", err)
@@ -44,46 +43,6 @@ func TestFlush(t *testing.T) {
 	f.Resume()
 	if err := f.Flush(t.Context(), "file", inode); err != nil {
 		t.Errorf("after a pause: %v", err)
-	}
-}
-
-// The helper gives its advice on the descriptor of another process: a pipe takes none.
-func TestRecoverReachesTheDescriptor(t *testing.T) {
-	file, err := os.Create(filepath.Join(t.TempDir(), "segment"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	pipe, other, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer pipe.Close()
-	defer other.Close()
-	f := New("", os.Environ(), slog.New(slog.DiscardHandler))
-	defer f.Close()
-	recoverOf := func(file *os.File) error {
-		return f.run(t.Context(), request{Recover: &recoverFile{os.Getpid(), int(file.Fd()), 0, 4096}})
-	}
-	if err := recoverOf(file); err != nil {
-		t.Errorf("a file: %v", err)
-	}
-	if err := recoverOf(pipe); err == nil || !strings.Contains(err.Error(), "fadvise") {
-		t.Errorf("a pipe: %v", err)
-	}
-}
-
-// Requests for one descriptor become one that drops all of their ranges.
-func TestRecoveriesAreMerged(t *testing.T) {
-	f := &Flusher{recoveries: recoveries{queued: map[descriptor]recoverFile{}}}
-	f.Recover(1, 7, 0, 0)
-	f.Recover(1, 7, 300, 100)
-	f.Recover(1, 7, 0, 0)
-	f.Recover(1, 7, 100, 50)
-	f.Recover(1, 8, 0, 0)
-	got := f.recoveries.take()
-	if len(got) != 2 || got[descriptor{1, 7}] != (recoverFile{1, 7, 100, 300}) || got[descriptor{1, 8}] != (recoverFile{1, 8, 0, 0}) {
-		t.Errorf("got %v", got)
 	}
 }
 
