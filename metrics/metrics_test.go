@@ -44,6 +44,7 @@ var contract = map[string]string{
 var own = map[string]string{
 	"tierfs_housekeeping_passes_total":         "",
 	"tierfs_deferred_sends_total":              "",
+	"tierfs_late_sends":                        "",
 	"tierfs_orphans_total":                     "",
 	"tierfs_lost_objects_uploaded_again_total": "",
 	"tierfs_missing_segments":                  "",

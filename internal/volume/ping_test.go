@@ -18,7 +18,6 @@ var notPinged = map[string]string{
 	"coldread.Segment.mu":              "belongs to one file, as File.mu does",
 	"coldread.startups.deciding":       "reads /proc of a process that may be blocked on the mount",
 	"coldread.startups.mu":             "reads /proc of a process that may be blocked on the mount",
-	"coldread.threads.sampling":        "reads /proc of threads that may be blocked on the mount",
 	"digest.Running.mu":                "reads the backing file",
 	"digest.changeLog.mu":              "belongs to one file, as File.mu does",
 	"disk.Housekeeping.mu":             "reads and writes the housekeeping file",
