@@ -79,7 +79,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	conn := &connection{base: ctx, fuseFD: -1}
 	inodes := newInodeTable(volume.Dir{FD: opt.Root, Handle: root}, opt.Table, opt.Keeper, opt.Log)
 	handles := newHandleTable(inodes, opt.Table, opt.Log)
-	return &fileSystem{
+	f := &fileSystem{
 		root:         opt.Root,
 		rootDev:      st.Dev,
 		holes:        reportsHoles(opt.Root),
@@ -111,7 +111,9 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		replays: &replays{
 			inodes: inodes, handles: handles, sessionTable: opt.Table, names: opt.Volume.Namespace, disk: opt.Volume.Disk,
 		},
-	}, nil
+	}
+	f.remote.noteBlocked = f.noteBlockedChange
+	return f, nil
 }
 
 // newDropper allows the backing files a quarter of the page cache.

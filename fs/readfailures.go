@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/transport"
+	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
@@ -66,6 +67,11 @@ func (r *readFailures) recordBlocked(n *node, err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.blocked.add(n, err, now, unavailableMaxGap)
+}
+
+// noteBlockedChange records a truncation or a write whose thread waits for unreadable data.
+func (f *fileSystem) noteBlockedChange(file *volume.File, err error) {
+	f.readFailures.recordBlocked(f.inodes.find(file.Handle()), err, time.Now())
 }
 
 // ReadFailures returns a summary of the failed reads of evicted data.

@@ -47,6 +47,9 @@ const (
 	// data arrived, or after 4 minutes if none arrived. The timeout is long because the kernel
 	// never retries the WRITE. Its data is lost, and the next fsync or close of the file fails.
 	writebackTimeout = 2 * time.Minute
+	// maxLostBackoff is the longest time between two attempts to rehydrate a lost object. The status
+	// reports the waiting thread only for ten seconds after an attempt.
+	maxLostBackoff = 5 * time.Second
 )
 
 // remoteWrites makes the requests that change a file wait for its rehydration, and applies these
@@ -54,7 +57,8 @@ const (
 type remoteWrites struct {
 	conn             *connection
 	cold             *coldread.Policy
-	writebackTimeout time.Duration // see the constant writebackTimeout
+	noteBlocked      func(*volume.File, error) // reports a request that waits for a lost object
+	writebackTimeout time.Duration             // see the constant writebackTimeout
 	running          sync.WaitGroup
 
 	mu     sync.Mutex
@@ -122,7 +126,9 @@ func (w *remoteWrites) rehydrate(req *request, file *volume.File) error {
 		if !isLost || req.writeback || !w.cold.ChangeMustWait(req.pid) {
 			return err
 		}
-		if !clock.Sleep(req, clock.Backoff(time.Second, time.Minute, attempt)) {
+
+		w.noteBlocked(file, err)
+		if !clock.Sleep(req, clock.Backoff(time.Second, maxLostBackoff, attempt)) {
 			return req.Err()
 		}
 	}
