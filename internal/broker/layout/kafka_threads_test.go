@@ -67,3 +67,39 @@ func TestThreadsThatServeClients(t *testing.T) {
 		}
 	}
 }
+
+// The kernel's 15 bytes of Java 25's name end just before the number. Java 26 keeps the number.
+func TestThreadsThatCheckSends(t *testing.T) {
+	kafka, err := layout.Find(layout.Kafka, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{
+		"kafka-scheduler": true,
+		"kafka-s..uler-0": true,
+		"kafka-s..ler-12": true,
+
+		"kafka-socket-ac": false,
+		"kafka-s..ptor-0": false,
+		"kafka-log-clean": false,
+		"kafka-l..read-0": false,
+		"kafka-3..andler": false,
+		"data-plane-kafk": false,
+		"data-pl..dler-7": false,
+		"kafka":           false,
+		"..":              false,
+		"":                false,
+	} {
+		if got := kafka.ChecksSends(name); got != want {
+			t.Errorf("%q: %v", name, got)
+		}
+	}
+
+	generic, err := layout.Find(layout.Generic, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if generic.ChecksSends("kafka-scheduler") {
+		t.Error("the generic layout has a thread that checks sends")
+	}
+}
