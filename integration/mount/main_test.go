@@ -13,5 +13,8 @@ func TestMain(m *testing.M) {
 	if where := os.Getenv(stormAt); where != "" {
 		runStorm(where)
 	}
+	if jar := os.Getenv(brokerJar); jar != "" {
+		runBroker(jar)
+	}
 	fixture.Main(m)
 }
