@@ -83,17 +83,13 @@ func (e *everyClient) shareGroup() {
 }
 
 // closedConnection makes Kafka close a consumer's connection in the middle of a response. The
-// lookups find the first batch headers in the page cache, so only the send needs the store.
+// lookups find the first batch headers in the chunk cache, so only the send needs the store.
 func (e *everyClient) closedConnection() {
 	e.proxy.Latency(0)
 	for _, library := range libraries {
 		for _, topic := range e.topicsOf(library)[1:3] {
-			e.pinFirstPages(topic)
+			e.cacheFirstBatches(topic)
 		}
-	}
-	_, err := e.Daemon.Do(e.Ctx, "cache", "drop", e.View())
-	if !pagesRemained(err) {
-		e.T.Fatalf("cache drop has not reported the pinned pages: %v", err)
 	}
 	for _, library := range libraries {
 		for i, over := range []listener{plaintext, encrypted} {
@@ -111,15 +107,16 @@ func (e *everyClient) closedConnection() {
 	}
 }
 
-// pinFirstPages locks the first page of each partition of a topic in the page cache.
-func (e *everyClient) pinFirstPages(topic string) {
+// cacheFirstBatches loads the first few batches of each partition of a topic into the chunk cache.
+func (e *everyClient) cacheFirstBatches(topic string) {
 	for partition := range consumers.Partitions {
-		file, err := os.Open(filepath.Join(e.View(), fmt.Sprint(topic, "-", partition), "00000000000000000000.log"))
+		path := filepath.Join(e.View(), fmt.Sprint(topic, "-", partition), "00000000000000000000.log")
+		file, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT, 0)
 		e.Must(err)
-		page, err := unix.Mmap(int(file.Fd()), 0, os.Getpagesize(), unix.PROT_READ, unix.MAP_SHARED)
+
+		// A batch has up to 16 KiB. A miss at offset 0 would download the whole chunk.
+		_, err = file.ReadAt(make([]byte, 32<<10), 1)
 		e.Must(errors.Join(err, file.Close()))
-		e.T.Cleanup(func() { e.Must(unix.Munmap(page)) })
-		e.Must(unix.Mlock(page))
 	}
 }
 
