@@ -16,13 +16,16 @@ const (
 	recordsPerBatch   = 5
 )
 
+// keepLocal leaves all evictions to the test. The records of a plain fixture are years old.
+const keepLocal = "[retention]\ndefault_local_retention_age = \"unlimited\"\n"
+
 // inBothWriteModes runs a test on a mount with the write-back cache, and on a mount without it.
 func inBothWriteModes(t *testing.T, topics []string, test func(p *fixture.Plain)) {
 	t.Parallel()
 	for _, mode := range []string{"through", "writeback"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			p := fixture.NewPlain(t, fixture.WithWriteMode(fixture.FSStore(t), mode), "", topics...)
+			p := fixture.NewPlain(t, fixture.WithWriteMode(fixture.FSStore(t), mode), keepLocal, topics...)
 			p.MountAs(mode)
 			test(p)
 		})
