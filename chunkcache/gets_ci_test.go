@@ -21,8 +21,8 @@ func TestGETsOfReadPatterns(t *testing.T) {
 		"small random reads": {func(f pacedFixture) { f.readAtRandom(o, 100, 4096) }, 116, 16_724},
 		"large random reads": {func(f pacedFixture) { f.readAtRandom(o, 100, mib) }, 100, 104_448},
 		"seeks":              {func(f pacedFixture) { f.seekBackwards(o, 50*mib) }, 18, 20_480},
-		"64 partitions":      {func(f pacedFixture) { f.newWideConsumer("t", 64).consume(10, 50*mib) }, 564, 438_750},
-		"200 partitions":     {func(f pacedFixture) { f.newWideConsumer("t", 200).consume(5, 50*mib) }, 2576, 626_953},
+		"64 partitions":      {func(f pacedFixture) { f.newWideConsumer("t", 64).consume(10, 50*mib) }, 540, 438_750},
+		"200 partitions":     {func(f pacedFixture) { f.newWideConsumer("t", 200).consume(5, 50*mib) }, 1904, 626_953},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newWideFixture(t, func(o *Options) { o.Size = 512 * mib })

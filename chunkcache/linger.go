@@ -124,11 +124,11 @@ func (l *load) noteConsumed(e *extent) {
 	if l == nil {
 		return
 	}
-	if l.awaitsTurn {
-		l.changed.send()
+	if !l.isConsumed(e) {
+		return
 	}
-	if l.isConsumed(e) {
-		l.JoinTrail(l.changed)
+	l.JoinTrail(l.changed)
+	if !l.awaitsTurn {
 		l.changed.send()
 	}
 }

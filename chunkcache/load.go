@@ -49,6 +49,7 @@ type load struct {
 	// Cache.mu.
 	scan.Demand
 	awaitsTurn bool   // see Cache.awaitTurn
+	isIdle     bool   // awaitsTurn is set, and the turn has not begun
 	changed    signal // makes a lingering load check its deadline again
 
 	// transient is set if no file is expected when the fetch is queued. Disk space is then reserved, and

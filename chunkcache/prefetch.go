@@ -51,9 +51,6 @@ type PrefetchTarget struct {
 	Exact bool
 	// Length is the minimum number of bytes that are fetched, for a reader that needs more than a header.
 	Length int64
-	// WithSend is set if the read will also wait for the data that a broker sends after the header.
-	// tierfs itself does not set it.
-	WithSend bool
 	// Claim, if not nil, is called before anything is fetched for the target. If it returns false,
 	// the target is skipped.
 	Claim func() bool
@@ -115,9 +112,7 @@ func (c *Cache) prefetchAt(p PrefetchTarget) {
 // queuePredicted queues the missing parts of a target. The caller holds c.mu.
 func (c *Cache) queuePredicted(obj *object, t *table, p PrefetchTarget) {
 	length := c.policy.FirstAnswer
-	if p.WithSend {
-		length = c.policy.FirstFetch
-	} else if p.Exact {
+	if p.Exact {
 		length = min(length, scan.SmallFetch)
 	}
 	length = max(length, p.Length)

@@ -272,6 +272,7 @@ func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinne
 	if l := e.load; l != nil {
 		l.refs++
 		l.urgency.Raise(objstore.Waiting)
+		l.beginTurn(n)
 	}
 	if off+n >= e.End && !o.forPrefetch {
 		e.ReadToEnd = true

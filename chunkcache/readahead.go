@@ -93,6 +93,7 @@ type aheadRange struct {
 // which is less than r.hi if addBackground rejected a fetch. The caller holds c.mu.
 func (c *Cache) readAhead(obj *object, o Object, t *table, r aheadRange) int64 {
 	defer c.dispatch()
+	r.Lo = c.joinQueued(obj, r)
 	for _, wanted := range c.policy.AheadSpans(r.scan, t.Table, r.Span) {
 		missing := c.missing(obj, t, wanted.Lo, wanted.Hi)
 		for _, g := range c.policy.SplitAhead(r.scan, t.Table, missing) {

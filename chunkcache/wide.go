@@ -11,6 +11,9 @@ import (
 // turnEnd is the time without a read after which a turn is over. READs can overtake each other.
 const turnEnd = 30 * time.Millisecond
 
+// largestHeader is the size in bytes of the largest direct read of a batch header.
+const largestHeader = 64
+
 // adoptLoads gives the new scan of s the loads from which it has read so far. The caller holds Cache.mu.
 func (o *object) adoptLoads(s *scan.Stream) {
 	for _, e := range o.within(s.From, s.Next) {
@@ -29,6 +32,21 @@ func (c *Cache) expediteTurn(obj *object, off int64) {
 		}
 	}
 	c.dispatch()
+}
+
+// joinQueued cancels the read-ahead that ends where r begins, if it has not started and is smaller than a
+// turn, and returns where both together begin. The small steps of one turn then need only one GET. The
+// caller holds c.mu.
+func (c *Cache) joinQueued(obj *object, r aheadRange) int64 {
+	e := obj.find(r.Lo - 1)
+	if !r.scan.TakesTurns() || e == nil || e.state != queued {
+		return r.Lo
+	}
+	if e.load.Scan != r.scan || e.load.Class != fetch.Ahead || e.Length() >= c.policy.FirstAnswer {
+		return r.Lo
+	}
+	c.cancelQueued(e)
+	return e.Start
 }
 
 // awaitTurn keeps a complete load of a wide cache in memory until its reader has consumed it, and
@@ -51,9 +69,19 @@ func (c *Cache) awaitTurn(e *extent, l *load) (consumed bool) {
 		case c.endTurn(e, l):
 			return true
 		}
+		l.isIdle = wait > turnEnd
 		c.awaitChange(l, wait)
 	}
 	return false
+}
+
+// beginTurn is called for each read of n bytes of l. It wakes awaitTurn once for each turn, and not for the
+// headers that every fetch reads. The caller holds Cache.mu.
+func (l *load) beginTurn(n int64) {
+	if l.isIdle && n > largestHeader {
+		l.isIdle = false
+		l.changed.send()
+	}
 }
 
 // isDelivered reports whether a reader has got the last byte of e. A read that has timed out does not

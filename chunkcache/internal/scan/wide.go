@@ -13,7 +13,7 @@ import (
 //
 //	readers          16   64   200   1,000
 //	MiB read ahead   8    2    1     1
-//	MiB in a GET     8    2    0.5   0.5
+//	MiB in a GET     8    2    0.5   1, in steps of 0.125 that join while they are queued
 //
 // A thousand readers do not fit. Each queues its next fetch during its turn, and the queue advances as
 // memory is freed. The downloads therefore run in the order in which the turns come.
