@@ -73,7 +73,7 @@ func (d *descriptors) list(pid int, mount fileID) error {
 	return nil
 }
 
-// apply carries out a request. It lists the descriptors again if it does not find one.
+// apply carries out a request. It lists the descriptors again if the known ones do not explain the request.
 func (d *descriptors) apply(r setDirect) (missing []uint64, err error) {
 	mount, err := identify(unix.AT_FDCWD, string(r.Mountpoint))
 	if err != nil {
@@ -88,13 +88,14 @@ func (d *descriptors) apply(r setDirect) (missing []uint64, err error) {
 	isFresh := false
 	for inode, direct := range r.Inodes {
 		id := fileID{mount.major, mount.minor, inode}
-		found, err := d.set(process, r.PID, id, direct)
-		if err == nil && !found && !isFresh {
+		found, changed, err := d.set(process, r.PID, id, direct)
+		mayHaveOthers := !found || (direct && !changed)
+		if err == nil && mayHaveOthers && !isFresh {
 			isFresh = true
 			if err := d.list(r.PID, mount); err != nil {
 				return nil, err
 			}
-			found, err = d.set(process, r.PID, id, direct)
+			found, _, err = d.set(process, r.PID, id, direct)
 		}
 
 		if err != nil {
@@ -107,10 +108,10 @@ func (d *descriptors) apply(r setDirect) (missing []uint64, err error) {
 	return missing, nil
 }
 
-// set switches the known descriptors of a file, and reports whether there is any.
-func (d *descriptors) set(process, pid int, id fileID, direct bool) (found bool, _ error) {
+// set switches the known descriptors of a file, and reports whether there is any, and whether one needed that.
+func (d *descriptors) set(process, pid int, id fileID, direct bool) (found, changed bool, _ error) {
 	if d.pid != pid {
-		return false, nil
+		return false, false, nil
 	}
 	for _, fd := range d.byFile[id] {
 		// The flags come from /proc, because closing a duplicate costs the daemon a request.
@@ -124,10 +125,11 @@ func (d *descriptors) set(process, pid int, id fileID, direct bool) (found bool,
 			continue
 		}
 		if err := toggleDirect(process, fd, id, flags); err != nil {
-			return false, err
+			return false, false, err
 		}
+		changed = true
 	}
-	return found, nil
+	return found, changed, nil
 }
 
 // flagsOf returns the flags of a descriptor, unless that no longer refers to the file.

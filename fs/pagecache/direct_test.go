@@ -186,6 +186,11 @@ func TestSetDirectAfterItsListing(t *testing.T) {
 	s.mustSetDirect(f, map[uint64]bool{inodeA: true})
 	s.wantDirect(4, 5)
 
+	// The file gets a second descriptor.
+	s.open("6<>", a)
+	s.mustSetDirect(f, map[uint64]bool{inodeA: true})
+	s.wantDirect(4, 5, 6)
+
 	// The broker restarts.
 	next := startShell(t)
 	next.open("7<>", a)
