@@ -128,7 +128,7 @@ func decide(f facts) plan {
 	case f.step == lookupStep:
 		withSlot := f.timeout - f.lateFor
 		if f.lookupsTimeOut {
-			withSlot = min(f.budget, withSlot)
+			withSlot = min(f.budget, f.timeout)
 		}
 		return plan{
 			reader: lookupReader, priority: urgent, guard: guardLookup,

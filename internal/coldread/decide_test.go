@@ -31,13 +31,14 @@ func TestDecide(t *testing.T) {
 		facts facts
 		want  row
 	}{
-		"a send":                   {kafka, facts{owner: broker, step: sendStep, budget: budget}, row{normal, budget, minWait, 0, noGuard}},
-		"a send without a budget":  {kafka, facts{owner: broker, step: sendStep}, row{normal, minWait, minWait, 0, noGuard}},
-		"a send during a startup":  {kafka, facts{owner: broker, step: sendStep, budget: budget, startup: certain}, row{normal, budget, minWait, 0, noGuard}},
-		"a send with no timeout":   {kafka, facts{owner: broker, step: sendStep, budget: budget, timeout: noLimit}, row{normal, budget, minWait, 0, noGuard}},
-		"a late send":              {kafka, facts{owner: broker, step: lateStep, timeout: budget}, row{normal, lateLimit, minWait, 0, noGuard}},
-		"the scheduler":            {kafka, facts{owner: broker, step: checkStep}, row{normal, short, short, 0, noGuard}},
-		"the retry of a late send": {kafka, facts{owner: broker, step: lookupStep, lateFor: budget}, row{urgent, timeout, minWait, timeout - budget, guardLookup}},
+		"a send":                     {kafka, facts{owner: broker, step: sendStep, budget: budget}, row{normal, budget, minWait, 0, noGuard}},
+		"a send without a budget":    {kafka, facts{owner: broker, step: sendStep}, row{normal, minWait, minWait, 0, noGuard}},
+		"a send during a startup":    {kafka, facts{owner: broker, step: sendStep, budget: budget, startup: certain}, row{normal, budget, minWait, 0, noGuard}},
+		"a send with no timeout":     {kafka, facts{owner: broker, step: sendStep, budget: budget, timeout: noLimit}, row{normal, budget, minWait, 0, noGuard}},
+		"a late send":                {kafka, facts{owner: broker, step: lateStep, timeout: budget}, row{normal, lateLimit, minWait, 0, noGuard}},
+		"the scheduler":              {kafka, facts{owner: broker, step: checkStep}, row{normal, short, short, 0, noGuard}},
+		"the retry of a late send":   {kafka, facts{owner: broker, step: lookupStep, lateFor: budget}, row{urgent, timeout, minWait, timeout - budget, guardLookup}},
+		"the same after the timeout": {kafka, facts{owner: broker, step: lookupStep, lateFor: 2 * timeout, lookupsTimeOut: true, budget: budget}, row{urgent, timeout, minWait, budget, guardLookup}},
 
 		"a lookup before its send":  {kafka, facts{owner: broker, step: beforeSendStep, budget: handlerBudget}, row{normal, handlerBudget, handlerBudget, 0, guardSlots}},
 		"the same without a budget": {kafka, facts{owner: broker, step: beforeSendStep}, row{normal, 0, 0, 0, guardSlots}},

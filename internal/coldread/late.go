@@ -101,7 +101,8 @@ func (r *coldRead) endDownload(d *download, err error) {
 
 const (
 	// passWait is how long all late sends of one network thread together wait in one of its passes.
-	passWait = 2 * time.Millisecond
+	// The timer of an idle Go program can be late by another millisecond.
+	passWait = time.Millisecond
 	// lateTTL is the time without an attempt after which a send no longer counts as late.
 	lateTTL = 250 * time.Millisecond
 )
