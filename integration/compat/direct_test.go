@@ -9,14 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // Release 0.10.0 lets Kafka read evicted segments through the page cache. Its successor switches the
@@ -70,10 +67,7 @@ func startFakeKafka(p *fixture.Plain, first, second string) (pid int) {
 // isDirect reports whether a descriptor of a process has O_DIRECT.
 func isDirect(p *fixture.Plain, pid, fd int) bool {
 	p.T.Helper()
-	info, err := os.ReadFile(fixture.ProcOf(pid, "fdinfo/"+strconv.Itoa(fd)))
+	direct, err := child.IsDirect(pid, strconv.Itoa(fd))
 	p.Must(err)
-	words := strings.Fields(string(info))
-	flags, err := strconv.ParseInt(words[slices.Index(words, "flags:")+1], 8, 64)
-	p.Must(err)
-	return flags&unix.O_DIRECT != 0
+	return direct
 }

@@ -172,7 +172,31 @@ func (s *story) readCold(ctx context.Context) error {
 	if gets == 0 {
 		return errors.New("nothing came from the store")
 	}
+	if err := s.readsDirectly(); err != nil {
+		return err
+	}
 	return s.sameBroker()
+}
+
+// readsDirectly checks that the broker reads evicted segments past the page cache, so that a late send
+// does not block its thread.
+func (s *story) readsDirectly() error {
+	count := 0
+	for _, line := range s.open {
+		fd, _, _ := strings.Cut(line, " ")
+		direct, err := child.IsDirect(s.rig.Broker.PID(), fd)
+		if err != nil {
+			return err
+		}
+		if direct {
+			count++
+		}
+	}
+	if count == 0 {
+		return errors.New("the broker has read all evicted segments through the page cache")
+	}
+	s.say("broker: has read its %d evicted segments directly, so they occupy no page cache", count)
+	return nil
 }
 
 // kill ends the daemon while the broker runs.

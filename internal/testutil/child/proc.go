@@ -36,6 +36,17 @@ func OpenFiles(pid int, dir string) ([]string, error) {
 	return open, nil
 }
 
+// IsDirect reports whether a descriptor of a process has O_DIRECT.
+func IsDirect(pid int, fd string) (bool, error) {
+	info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
+	if err != nil {
+		return false, err
+	}
+	var position, flags int64
+	_, err = fmt.Sscanf(string(info), "pos: %d\nflags: %o", &position, &flags)
+	return flags&syscall.O_DIRECT != 0, err
+}
+
 // Status returns a numeric field of a process's /proc status file, such as VmRSS (in KiB).
 func Status(pid int, line string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
