@@ -27,6 +27,8 @@ const (
 	lateRequestTimeout = 3 * time.Second
 	// lateCached is the length of the cached beginning of a cold partition.
 	lateCached = 1 << 20
+	// lateTimeout is fetch.timeout in lateSettings.
+	lateTimeout = 5 * time.Second
 	// tricklePace gives each connection to the store 128 KiB/s.
 	tricklePace = 125 * time.Millisecond
 

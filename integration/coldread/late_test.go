@@ -236,6 +236,10 @@ func hangOneObject(s *lateSite) {
 // for that.
 const asFast = 2 * time.Second
 
+// awaitLookupTimeout lets the first lookups of an outage time out. Until then, they keep their request
+// handlers and their partitions' locks, and so delay a deletion or a shutdown without any late send.
+func (s *lateSite) awaitLookupTimeout() { s.let(lateTimeout + time.Second) }
+
 // deleteTopicInOutage compares the deletions of a topic without and with a late send.
 func deleteTopicInOutage(s *lateSite) {
 	idle, busy := s.newGoTopic("idle", 5), s.newGoTopic("busy", 5)
@@ -243,6 +247,9 @@ func deleteTopicInOutage(s *lateSite) {
 	s.trickle()
 	kill := s.startMortal(busy, 3<<20)
 	s.silence()
+	if !s.sendsWait() {
+		s.awaitLookupTimeout()
+	}
 	remove := func(topic string) time.Duration {
 		began := time.Now()
 		s.MustDo("delete", "topic="+topic)
@@ -311,7 +318,7 @@ func stopBrokerInOutage(s *lateSite) {
 		consumers = append(consumers, l.startLateConsumers(topics[i], unalignedFetch, headerFetch)...)
 	}
 	s.silence()
-	s.let(lateRequestTimeout)
+	s.awaitLookupTimeout()
 	s.requireWaiting(consumers)
 	with := restart()
 	s.T.Logf("a shutdown takes %v without late sends, and %v with them", without, with)
