@@ -105,11 +105,15 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 		}
 		return nil
 	}
+	dir := p.dir
 	for !v.death.hasHappened() {
-		if p.placed() { // the previous try has uploaded its segments
-			if err := p.remove(); err != nil {
+		// The previous try has uploaded its segments, or the daemon is about to die. Without Kafka's
+		// rename, an interrupted removal would leave a missing segment.
+		if p.placed() {
+			if err := p.deleteTopic(); err != nil {
 				return err
 			}
+			p.dir = dir
 			p.baseOffsets = nil
 		}
 
