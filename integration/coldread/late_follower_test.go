@@ -35,7 +35,7 @@ func TestLateSendsOfAFollower(t *testing.T) {
 	o := lateOptions(rig.Options{Store: store, Settings: settings, Broker: map[string]string{
 		"auto.leader.rebalance.enable": "false",
 		"replica.fetch.max.bytes":      fmt.Sprint(unalignedFetch),
-		"replica.socket.timeout.ms":    fmt.Sprint(followerTimeout().Milliseconds()),
+		"request.timeout.ms":           fmt.Sprint(followerTimeout().Milliseconds()),
 	}})
 	c := fixture.NewCluster(t, 2, o)
 

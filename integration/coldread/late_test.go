@@ -86,8 +86,9 @@ func outageUnderConsumers(s *lateSite, name string, beginOutage func()) {
 func killConsumer(s *lateSite, name string, inOutage bool) {
 	const fetchSize, chunk = 3 << 20, 1 << 20
 	topic := s.newGoTopic(name, 9, "config.segment.bytes=8388608")
+	before := s.Fetched() + lateCached // the metric may count the cached beginning only after its read
 	s.evictAndCache(topic.name)
-	before, idleSockets := s.Fetched(), s.sockets()
+	idleSockets := s.sockets()
 
 	s.trickle()
 	kill := s.startMortal(topic, fetchSize)
