@@ -239,7 +239,8 @@ const asFast = 2 * time.Second
 
 // awaitLookupTimeout lets the first lookups of an outage time out. Until then, they keep their request
 // handlers and their partitions' locks, and so delay a deletion or a shutdown without any late send.
-func (s *lateSite) awaitLookupTimeout() { s.let(lateTimeout + time.Second) }
+// Under TLS before Kafka 4.5, one lookup waits for the records of its send, and the next one for its own bytes.
+func (s *lateSite) awaitLookupTimeout() { s.let(2*lateTimeout + time.Second) }
 
 // deleteTopicInOutage compares the deletions of a topic without and with a late send.
 func deleteTopicInOutage(s *lateSite) {
