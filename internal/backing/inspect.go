@@ -85,8 +85,9 @@ func OwnerOf(dir int) (linux.Owner, error) {
 		return owner, err
 	}
 	a, _, err := BrokerRootAttr(dir) // it may be a restricted root
-	owner.UID, owner.GID = a.UID, a.GID
-	return owner, err
+	saved := linux.NewOwner(a.UID, a.GID, a.Mode)
+	saved.Also = owner.Also
+	return saved, err
 }
 
 // ReadAsOwner reads a file at a path relative to dir, provided that the directory's owner or the

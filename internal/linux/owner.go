@@ -1,9 +1,11 @@
 package linux
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -12,7 +14,7 @@ import (
 // ErrPrivate means that root could read a file, but must not do so on behalf of an [Owner]. It wraps
 // EACCES.
 var ErrPrivate = fmt.Errorf("%w for the owner of the directory and for the broker's user; "+
-	"if the file is the broker's, give it to that user with chown", unix.EACCES)
+	"if the file is the broker's, give it and the directory to the broker's user with chown", unix.EACCES)
 
 // Owner is the user and group of a directory. That user can move files into the directory without
 // being able to read them, so root copies a file from there only if the user could. The mode
@@ -24,11 +26,24 @@ type Owner struct {
 	Also func(fd int, st *unix.Stat_t) bool
 }
 
-// OwnerOf returns the owner of an open directory.
+// OwnerOf is [NewOwner] for an open directory.
 func OwnerOf(dir int) (Owner, error) {
 	var st unix.Stat_t
 	err := unix.Fstat(dir, &st)
-	return Owner{UID: st.Uid, GID: st.Gid}, PathError("stat", ".", err)
+	return NewOwner(st.Uid, st.Gid, st.Mode), PathError("stat", ".", err)
+}
+
+// NewOwner returns the owner of a directory with these attributes. Root counts only if no other user can
+// move files into the directory. The group's bits include what an ACL grants.
+func NewOwner(uid, gid, mode uint32) Owner {
+	const unknown = math.MaxUint32 // no file has this id
+	switch {
+	case uid == 0 && mode&unix.S_IWOTH != 0:
+		return Owner{UID: unknown, GID: unknown}
+	case uid == 0 && mode&unix.S_IWGRP != 0:
+		return Owner{UID: unknown, GID: cmp.Or(gid, unknown)}
+	}
+	return Owner{UID: uid, GID: gid}
 }
 
 // MayRead reports whether the mode bits let the owner read a file, or search a directory.

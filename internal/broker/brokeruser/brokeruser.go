@@ -22,7 +22,8 @@ type evidence struct {
 	path string
 	// byAdmin is set if root may have written the file for another user, as with `sudo kafka-storage.sh`.
 	byAdmin bool
-	// atStartup is set if the broker does not rewrite the file while it runs.
+	// atStartup is set if the broker does not rewrite the file while it runs. Root's file then cannot show that
+	// the broker still runs as root.
 	atStartup bool
 	content   *regexp.Regexp // matches from the first byte on, because other files may quote such content
 }
@@ -100,7 +101,7 @@ const checkpointLag = 10 * time.Minute
 // isOutdated reports whether root had stopped writing the evidence with the attributes st when a file was
 // last written or renamed. The directory's owner can neither set back a ctime, nor touch root's evidence.
 func (e evidence) isOutdated(st, file *unix.Stat_t) bool {
-	if st.Uid != 0 || e.byAdmin || e.atStartup || file.Mode&unix.S_IFMT == unix.S_IFDIR {
+	if st.Uid != 0 || e.byAdmin || file.Mode&unix.S_IFMT == unix.S_IFDIR {
 		return false
 	}
 	return time.Unix(file.Ctim.Unix()).Sub(time.Unix(st.Mtim.Unix())) > checkpointLag
@@ -111,6 +112,8 @@ func (e evidence) allows(st *unix.Stat_t, fd int, file *unix.Stat_t) bool {
 	switch {
 	case st.Uid != 0:
 		return linux.Owner{UID: st.Uid, GID: st.Gid}.MayReadOpen(fd, file)
+	case e.atStartup:
+		return false
 	case e.byAdmin: // only its own content is known to have no secret
 		return st.Dev == file.Dev && st.Ino == file.Ino
 	}

@@ -43,9 +43,10 @@ func TestPrivateFiles(t *testing.T) {
 		"it has no partitions yet":                   {[]file{{watermarks, "", broker, 0o600}, {meta, validMeta, broker, 0o600}}, broker, true},
 		"it runs as root":                            {[]file{{watermarks, validWatermarks, root, 0o640}, {meta, validMeta, owner, 0o644}}, root, true},
 		"it runs as root, and has no partitions yet": {[]file{{"__cluster_metadata-0/quorum-state", `{"leaderId":1}`, root, 0o600}}, root, true},
-		"Iggy runs as root":                          {[]file{{settings, validSettings, root, 0o600}}, root, true},
+		"Iggy is not the owner":                      {[]file{{settings, validSettings, broker, 0o600}}, broker, true},
 
 		"root's file beside another broker":     {[]file{{watermarks, validWatermarks, broker, 0o600}}, root, false},
+		"Iggy has once run as root":             {[]file{{settings, validSettings, root, 0o600}}, root, false},
 		"a third user's file":                   {[]file{{watermarks, validWatermarks, broker, 0o600}}, stranger, false},
 		"root has only formatted the directory": {[]file{{watermarks, validWatermarks, owner, 0o600}, {meta, validMeta, root, 0o600}}, root, false},
 		"the checkpoints were emptied since":    {[]file{{watermarks, "", owner, 0o600}, {meta, validMeta, root, 0o600}}, root, false},
@@ -75,6 +76,24 @@ func TestPrivateFiles(t *testing.T) {
 			}
 			must(t, opened.Close())
 		}
+	}
+}
+
+// A directory that a root broker creates inherits the default ACL that the owner of its parent has set.
+func TestDirectoryOfRoot(t *testing.T) {
+	for mode, want := range map[os.FileMode]bool{0o755: true, 0o775: false, 0o757: false} {
+		dir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(dir, "segment"), []byte("secret"), 0o640))
+		must(t, os.Chmod(dir, mode))
+		opened, err := os.Open(dir)
+		must(t, err)
+
+		o, err := OwnerOf(int(opened.Fd()))
+		must(t, err)
+		if _, err := o.ReadFile(int(opened.Fd()), "segment", 100); (err == nil) != want {
+			t.Errorf("in a directory with the mode %o: got %v", mode, err)
+		}
+		must(t, opened.Close())
 	}
 }
 
