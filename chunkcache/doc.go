@@ -82,6 +82,7 @@
 //   - A long scan bypasses the disk. What it has consumed stays in memory for another 4 MiB and is then
 //     dropped, unless a second reader wants it or an earlier scan has dropped it too (scan/bypass.go).
 //     A long run of large random reads bypasses the disk too.
+//   - A reader with Object.ReadsAll gets the largest read-ahead from its first read on, and always bypasses the disk.
 //
 // # Priorities and memory
 //

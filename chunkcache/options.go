@@ -66,6 +66,9 @@ type Object struct {
 	// LowPriority is set if the reader's fetches must not delay those of a broker's reads. They
 	// wait in a queue of their own, where they have no buffer.
 	LowPriority bool
+	// ReadsAll is set if the reader reads this object and the following ones completely, and no other reader will need
+	// them soon. Its scan begins with the largest read-ahead, and bypasses the disk.
+	ReadsAll bool
 	// Next returns the object that a reader reads after this one, or false if the store has none.
 	// It is called in the background, with no lock held, and must not block. It may be nil.
 	Next func() (Object, bool)

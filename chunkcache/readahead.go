@@ -14,7 +14,7 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	if obj.streams == nil {
 		obj.streams = c.policy.NewStreams(o.Key)
 	}
-	r := scan.Read{Object: obj.hash, Size: o.Size, Streams: obj.streams, Off: off, N: n, LowPriority: o.LowPriority}
+	r := scan.Read{Object: obj.hash, Size: o.Size, Streams: obj.streams, Off: off, N: n, LowPriority: o.LowPriority, ReadsAll: o.ReadsAll}
 	if l := g.load; l != nil {
 		r.Source, r.Class, r.Waits = &l.Demand, l.Class, g.mustWait()
 	}

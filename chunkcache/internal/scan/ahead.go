@@ -56,6 +56,10 @@ func (p *Policy) RoundAhead(sc *Scan, n int64) int64 {
 // The end of a single small object does not show that the reader wants the next one. isTentative is then
 // set, and the caller only calls NoteSuccessor.
 func (p *Policy) Crossing(sc *Scan, bytes int64) (limit int64, isTentative bool) {
+	if sc.readsAll {
+		return bytes, false
+	}
+
 	earlier := sc.read - sc.off
 	isTentative = earlier <= 0 && sc.size <= p.ChunkSize/8
 	if sc.window <= minWindow {

@@ -15,7 +15,7 @@ import (
 //     scanned again.
 //   - It exceeds the cache, which would drop its data before any reader could use it.
 //
-// No scan bypasses the disk while a second reader follows it.
+// Neither bypasses the disk while a second reader follows it. A scan with Read.ReadsAll always does.
 const longScan = 64 << 20
 
 // CountScanWrite records that n bytes of a scan are written.
@@ -96,14 +96,14 @@ func (p *Policy) NoteRepeat(d *Demand, k fetch.Class, object fetch.Hash, r fetch
 }
 
 // Bypasses reports whether sc, which may be nil, bypasses the disk.
-func (sc *Scan) Bypasses() bool { return sc != nil && sc.bypass }
+func (sc *Scan) Bypasses() bool { return sc != nil && (sc.bypass || sc.readsAll) }
 
 // Bypasses reports whether d will be dropped instead of written.
 func (d *Demand) Bypasses() bool {
-	if !d.Scan.Bypasses() || d.Keep {
+	if !d.Scan.Bypasses() {
 		return false
 	}
-	return !d.again || d.Scan.exceedsCache
+	return d.Scan.readsAll || (!d.Keep && (!d.again || d.Scan.exceedsCache))
 }
 
 // randomRun counts the bytes of large random reads since they last paused.

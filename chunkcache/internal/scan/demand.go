@@ -30,7 +30,7 @@ func (d *Demand) NoteReader(sc *Scan, k fetch.Class) {
 	case d.Scan == sc:
 	case d.Scan != nil:
 		d.Keep = true
-	case sc.TakesTurns(), sc.bypass && !k.IsForRound(): // the read-ahead was late, so the reader has requested the data itself
+	case sc.TakesTurns(), sc.Bypasses() && !k.IsForRound(): // the read-ahead was late, so the reader has requested the data itself
 		d.Scan = sc
 	}
 }

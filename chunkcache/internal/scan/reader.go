@@ -27,6 +27,7 @@ type Scan struct {
 	lastRead time.Time
 	// LowPriority is that of the last read that waited. Other reads need not set that.
 	LowPriority bool
+	readsAll    bool // see Read.ReadsAll
 
 	read      int64      // bytes so far, in all objects
 	first     fetch.Hash // the object in which the scan was established
@@ -71,7 +72,7 @@ func (sc *Scan) length() int64 { return sc.read + sc.size - sc.off + sc.followin
 func (sc *Scan) HasStopped(now time.Time) bool { return now.Sub(sc.lastRead) >= sc.turns.timeout }
 
 // isEstablished reports whether a reader has read more than a broker does for a seek.
-func (p *Policy) isEstablished(sc *Scan) bool { return sc.read >= p.ChunkSize/2 }
+func (p *Policy) isEstablished(sc *Scan) bool { return sc.readsAll || sc.read >= p.ChunkSize/2 }
 
 // moveScan records that r has advanced a scan by n bytes, and reports whether the scan has entered the
 // object of r.

@@ -28,7 +28,7 @@
 //
 //   - The range of a miss contains the missing byte, lies within its gap, and consists of whole batches.
 //   - Only a scan gets read-ahead. Its window has 1 to ReadaheadMax chunks.
-//   - A scan's data that a second reader has read from memory does not bypass the disk.
+//   - A scan's data that a second reader has read from memory does not bypass the disk, except with Read.ReadsAll.
 //   - A reader that has stopped loses its share of the memory at the next Refresh.
 package scan
 
@@ -92,6 +92,7 @@ type Read struct {
 	Streams     *Streams // of the object
 	Off, N      int64
 	LowPriority bool
+	ReadsAll    bool // the reader reads all objects completely, and once
 
 	Source *Demand     // of the download with the first byte; nil if that byte is on the disk
 	Class  fetch.Class // of that download
@@ -115,7 +116,8 @@ func (p *Policy) Advance(r Read, now time.Time) Progress {
 	if r.Source != nil {
 		r.Source.NoteReader(s.Scan, r.Class)
 	}
-	continues = continues || (r.N == r.Size && s.Scan == nil) // a small object may get only one read
+	beginsAll := r.ReadsAll && r.Off == 0
+	continues = continues || (s.Scan == nil && (r.N == r.Size || beginsAll)) // a small object may get only one read
 	if !continues || p.ReadaheadMax == 0 {
 		return Progress{}
 	}
@@ -124,7 +126,7 @@ func (p *Policy) Advance(r Read, now time.Time) Progress {
 	s.Next = r.Off + r.N
 	s.reads++
 	if s.Scan == nil {
-		if !p.isSequential(s, r) {
+		if !beginsAll && !p.isSequential(s, r) {
 			return result
 		}
 		p.NoteSeek(r.Object, r.Streams, r.Off, now)
@@ -133,6 +135,9 @@ func (p *Policy) Advance(r Read, now time.Time) Progress {
 	}
 
 	sc := s.Scan
+	if r.ReadsAll && !sc.readsAll {
+		p.expectAll(sc, r)
+	}
 	chunksBefore := sc.read / p.ChunkSize
 	result.Scan = sc
 	result.Entered = p.moveScan(sc, r, s.Next-result.Before, now)
@@ -151,6 +156,16 @@ func (p *Policy) Advance(r Read, now time.Time) Progress {
 		p.decideBypass(sc, now)
 	}
 	return result
+}
+
+// expectAll gives a reader of everything the largest window from its first read on, and lets it bypass the disk.
+func (p *Policy) expectAll(sc *Scan, r Read) {
+	sc.readsAll = true
+	sc.trailSize = 0
+	if r.Source != nil {
+		r.Source.NoteReader(sc, r.Class)
+	}
+	p.setWindow(sc, int64(p.ReadaheadMax))
 }
 
 // isSequential reports whether s, which r has just advanced, is long enough for a scan.

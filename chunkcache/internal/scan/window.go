@@ -57,6 +57,9 @@ func (p *Policy) setWindow(sc *Scan, window int64) {
 	linkShare := 3 * p.link.ChunksInFlight() / (fast + 1)              // up to two thirds of it have arrived
 	memoryShare = min(memoryShare, capacity-spareChunks-1)
 	window = min(window, memoryShare, linkShare, maxSpeculation*sc.read/p.ChunkSize)
+	if sc.readsAll { // nothing is wasted, and the reader pauses to verify what it has read
+		window = min(memoryShare, linkShare)
+	}
 	sc.window = min(max(window, minWindow), int64(p.ReadaheadMax))
 }
 
