@@ -18,7 +18,7 @@ import (
 // backlog includes it, and the backup stores its committed records.
 //
 // A partition that the checkpoint does not list, or lists from before its creation, has committed
-// nothing. An Iggy segment waits likewise while the write-ahead log links it.
+// nothing. An Iggy segment waits likewise until the server's files show that it is committed.
 
 // watermarkInterval is the time between two reads of the checkpoint while a segment waits for it.
 const watermarkInterval = time.Second
@@ -76,7 +76,7 @@ func (u *uploader) committed(p *volume.Partition, segs []volume.Segment, marks w
 		case !needsUpload(s):
 			return false
 		case !u.hasWatermarks():
-			return p.InWAL(s)
+			return p.AwaitsCommit(s)
 		}
 		watermark, _ := marks().Offset(p.Name(), p.Created())
 		return s.Next > watermark

@@ -84,7 +84,7 @@ func TestIggyPartitionWithLargeFile(t *testing.T) {
 		w.write(logName(dir, 0), log)
 		w.write(dir+"/offsets/consumers/1", make([]byte, 1<<20))
 		w.write(dir+"/offsets/consumers/2", []byte("12345678"))
-		w.write(dir+"/purge.gen", []byte("12345678"))
+		w.write(dir+"/00000000000000000007.anchor", []byte("12345678"))
 		w.open()
 		stop := w.manifests()
 		w.after(2 * manifestPace)
@@ -95,11 +95,11 @@ func TestIggyPartitionWithLargeFile(t *testing.T) {
 		}
 
 		// A file that has become unreadable keeps its content, when another one changes.
-		w.write(dir+"/purge.gen", make([]byte, 1<<20))
+		w.write(dir+"/00000000000000000007.anchor", make([]byte, 1<<20))
 		w.write(dir+"/offsets/consumers/2", []byte("87654321"))
 		w.after(2 * manifestPace)
 		_, root = w.stored()
-		if files := root.Logs[dir].Files; string(files["purge.gen"]) != "12345678" || string(files["offsets/consumers/2"]) != "87654321" {
+		if files := root.Logs[dir].Files; string(files["00000000000000000007.anchor"]) != "12345678" || string(files["offsets/consumers/2"]) != "87654321" {
 			t.Errorf("the volume's manifest has %q", files)
 		}
 

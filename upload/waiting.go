@@ -119,8 +119,8 @@ func (u *uploader) ReasonLocal(p *volume.Partition, s volume.Segment) layout.Rea
 // luck do not count.
 func (u *uploader) ShouldStopWaiting(p *volume.Partition, s volume.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	if u.isUncommitted(p, s) {
-		// Iggy's checkpoints are too rare to wait for, but u.uncommitted may not show the last one yet.
-		return u.uncommittedReason(), p.InWAL(s) || time.Since(since) >= timeout
+		// Iggy shows a commit at once or with a later write, but u.uncommitted may not have it yet.
+		return u.uncommittedReason(), p.AwaitsCommit(s) || time.Since(since) >= timeout
 	}
 
 	u.mu.Lock()

@@ -40,8 +40,8 @@ func (q *partitionQueue) startable(now time.Time) (volume.Segment, bool) {
 }
 
 // leadingSegment returns the segment that no other may overtake, or nil. That is the oldest one of an
-// Iggy partition with a backlog. After a purge, only its upload shows a recovery that the offsets have
-// restarted, and a later segment alone could seem to continue the purged log.
+// Iggy partition with a backlog. After its topic is recreated, only its upload shows a recovery that the offsets have
+// restarted, and a later segment alone could seem to continue the earlier log.
 func (u *uploader) leadingSegment(p *volume.Partition, notUploaded int) *volume.File {
 	broker := u.b.volume.Table.Broker()
 	hasBacklog := notUploaded > 2 // the active segment counts too

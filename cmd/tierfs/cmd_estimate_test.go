@@ -136,16 +136,17 @@ func TestEstimateMatchesIggyMount(t *testing.T) {
 	w.mkdirAll(dir)
 	for i, start := 0, uint64(0); i < 4; i++ {
 		log, index, next := segmenttest.Iggy(start, 4, 5, 200)
-		if i == 1 {
-			index = nil
-		}
 		w.write(dir+segment.FormatBaseOffset(start)+".log", log)
 		w.write(dir+segment.FormatBaseOffset(start)+".index", index)
 		start = next
 	}
-	if topic := w.compareEstimate("", map[string]int64{"0/1": 2})["0/1"]; topic.StayBytes[estimate.BadIndex] == 0 {
-		t.Errorf("the segment with an empty index does not stay: %+v", topic)
+	const want = "At every startup, the server downloads 18 KiB before it serves, which takes about 1 second at an assumed 64 KiB/s."
+	w.t.Setenv("TIERFS_FETCH_BANDWIDTH", "64 KiB/s")
+	if got := w.must("estimate", "--local-retention", "24h", w.backingDir); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
 	}
+	w.t.Setenv("TIERFS_FETCH_BANDWIDTH", "unlimited")
+	w.compareEstimate("", map[string]int64{"0/1": 3})
 }
 
 func TestEstimateMatchesGenericMount(t *testing.T) {

@@ -64,7 +64,7 @@ func (l *iggyLog) prepare(batches int) {
 		segment := len(l.batches) / batchesPerSegment
 		_, err := os.Stat(l.link(segment))
 		if err != nil {
-			l.n.w.must(errors.Join(appendTo(l.path(segment, ".log"), nil), appendTo(l.path(segment, ".index"), nil)))
+			l.n.w.must(appendTo(l.path(segment, ".log"), nil))
 			l.n.w.must(os.Link(l.path(segment, ".log"), l.link(segment)))
 		}
 
@@ -137,7 +137,7 @@ func appendTo(path string, data []byte) error {
 func walRollback(w *world) {
 	w.t.Cleanup(w.close)
 	n := w.addVolume("iggy")
-	w.must(errors.Join(os.Mkdir(n.path("streams"), 0o755), os.Mkdir(n.path("metadata"), 0o755), n.mount()))
+	w.must(errors.Join(os.Mkdir(n.path("streams"), 0o755), os.Mkdir(n.path("state"), 0o755), n.mount()))
 	log, probe := newIggyLog(n, 0), newIggyLog(n, 1)
 
 	log.produce(2*batchesPerSegment + batchesPerSegment/2)

@@ -3,9 +3,6 @@
 package iggy
 
 import (
-	"context"
-	"errors"
-	"net/http"
 	"os"
 	"os/exec"
 	"strings"
@@ -45,35 +42,14 @@ func (m *mounted) findings(flags ...string) string {
 	return found.Stdout
 }
 
-// repair unmounts, runs a repair that must leave nothing to be found, and mounts again.
-func (m *mounted) repair() {
-	m.t.Helper()
-	m.must(m.daemon.Stop())
-	m.tierfs("check", "--repair", "--config", m.daemon.Config(), m.config.Dir)
-	m.must(m.daemon.Start(m.ctx))
-}
-
-// serveWithoutStore mounts again and starts the server while the store is
-// unreachable. The test fails at the first GET of a segment.
-func (m *mounted) serveWithoutStore() {
-	m.t.Helper()
-	if m.server != nil {
-		m.stop()
-	}
-	m.must(m.daemon.Stop())
-	ctx, cancel := context.WithCancelCause(m.ctx)
-	defer cancel(nil)
-	back := m.store.block(func(r *http.Request) bool {
-		if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log") {
-			cancel(errors.New("the startup needs the store: GET " + r.URL.Path + " " + r.Header.Get("Range")))
+// follow runs the command with which a finding ends, in the data directory.
+func (w *world) follow(findings, prefix string) {
+	w.t.Helper()
+	for quoted := range strings.SplitSeq(findings, "`") {
+		if strings.HasPrefix(quoted, prefix) {
+			w.shell(quoted)
+			return
 		}
-		return true
-	})
-	defer back()
-	m.must(m.daemon.Start(m.ctx))
-	var err error
-	m.server, err = launch(m.root, m.config)
-	m.must(err)
-	m.must(m.server.Serves(ctx))
-	m.must(context.Cause(ctx))
+	}
+	w.t.Fatalf("no command begins with %q in: %s", prefix, findings)
 }

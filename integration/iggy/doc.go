@@ -2,6 +2,6 @@
 // processes, replicas and restores.
 //
 // The tests run the simulator of package iggyserver. With the build tag iggyserver, they run a real
-// server instead; see `make test-iggy`. Tests that need the simulator's additional requests are in
-// files that the tag excludes.
+// server instead; see `make test-iggy`. Only real servers form a cluster, and only the
+// simulator has some further requests, so a few files need the tag or exclude it.
 package iggy

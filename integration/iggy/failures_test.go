@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -21,12 +19,12 @@ import (
 //
 //	the store is unreachable during an upload or a cold poll      TestFailures
 //	an object is missing                                          TestFailures
-//	a topic is purged during an upload                            TestFailures
+//	a topic is deleted during an upload                           TestFailures
 //	the cache's disk is full                                      TestFailures
-//	a node restarts                                               TestFailures, TestStartWithoutStore
+//	a node restarts                                               TestFailures, TestStartWaitsForTheStore
 //	a node dies during an upload, or lags behind the others       TestThreeNodes
-//	the write-ahead log has a link to a segment                   TestLinkedSegmentsStay
-//	a crash between the marker, the unlink and the fsync          TestCrashOfAnIggyEviction in tier
+//	the write-ahead log has a link to a segment                   TestLinkedSegmentsAreUploaded
+//	a crash between the marker, the unlink and the fsync          the crash tests of package volume
 //	the store's clock is skewed                                   TestSkew in internal/objstore/s3
 
 // failures is a mount on which things go wrong. Each stage has a topic of its own.
@@ -52,7 +50,7 @@ func TestFailures(t *testing.T) {
 				run  func(*failures)
 			}{
 				{"no store during an upload", (*failures).noUpload}, {"no store during a cold poll", (*failures).noPoll}, {"an object is missing", (*failures).noObject},
-				{"a purge during an upload", (*failures).purged}, {"a full cache", (*failures).fullCache}, {"a restart", (*failures).restarted},
+				{"a deletion during an upload", (*failures).recreated}, {"a full cache", (*failures).fullCache}, {"a restart", (*failures).restarted},
 			} {
 				f := &failures{m, i + 1, disk}
 				if !t.Run(stage.name, func(t *testing.T) {
@@ -73,18 +71,18 @@ func TestFailures(t *testing.T) {
 // and the status reports the stall. Uploads then resume automatically.
 func (f *failures) noUpload() {
 	f.store.refuses.Store(true)
-	f.send(f.topic, 4000)
+	f.send(f.topic, 4500)
 	wait.Eventually(f.t, "uploads are stalled", func() bool {
 		s, err := f.daemon.Status(f.ctx)
 		f.must(err)
 		return s.UploadStalled
 	})
-	f.wantAll(f.topic, 0, 4000)
+	f.wantAll(f.topic, 0, 4500)
 	if got := f.evicted(); got != 0 {
 		f.t.Errorf("%d segments are evicted", got)
 	}
 	f.store.refuses.Store(false)
-	f.allEvicted(4000)
+	f.allEvicted(4500)
 }
 
 // noPoll checks that a poll of an evicted segment returns no messages during an outage, and all of
@@ -92,7 +90,7 @@ func (f *failures) noUpload() {
 func (f *failures) noPoll() {
 	f.send(f.topic, 3500)
 	f.evict()
-	f.forget()
+	f.dropPages(f.topic)
 	f.store.refuses.Store(true)
 	if got := f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 || got.Took > iggyserver.PollLimit {
 		f.t.Errorf("a poll without a store gives %d messages after %v", got.Count, got.Took)
@@ -100,7 +98,7 @@ func (f *failures) noPoll() {
 	f.send(f.topic, 100)
 	f.wantAll(f.topic, 3300, 3600)
 	f.store.refuses.Store(false)
-	f.complete(3600)
+	f.wantAllEventually(f.topic, 3600)
 }
 
 // noObject checks that a segment whose object is missing returns no messages and is reported by
@@ -108,7 +106,7 @@ func (f *failures) noPoll() {
 func (f *failures) noObject() {
 	f.send(f.topic, 3500)
 	f.evict()
-	f.forget()
+	f.dropPages(f.topic)
 	second := f.baseOffsets(f.topic)[1]
 	put := f.take(f.segments(f.topic)[0].Object)
 	if got := f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 {
@@ -119,12 +117,12 @@ func (f *failures) noObject() {
 		f.t.Errorf("a check says %s, %v", found.Stdout, err)
 	}
 	put()
-	f.complete(3500)
+	f.wantAllEventually(f.topic, 3500)
 }
 
-// purged checks that the upload of a purged segment leaves nothing in the store, and does not
-// become part of the topic after the purge.
-func (f *failures) purged() {
+// recreated checks that the upload of a deleted topic's segment leaves nothing in the store, and does not
+// become part of the next topic with its number.
+func (f *failures) recreated() {
 	begun, back := f.store.blockUpload("")
 	defer back()
 	f.send(f.topic, 2500)
@@ -133,10 +131,10 @@ func (f *failures) purged() {
 	case <-f.ctx.Done():
 		f.t.Fatal("no upload begins")
 	}
-	f.do(iggyserver.Request{Do: "purge", Topic: f.topic})
-	f.send(f.topic, 2000)
+	f.recreate(f.topic)
+	f.send(f.topic, 2500)
 	back()
-	f.allEvicted(2000)
+	f.allEvicted(2500)
 	wait.Eventually(f.t, "the store has only what is needed", func() bool {
 		s, err := f.daemon.Status(f.ctx)
 		f.must(err)
@@ -159,12 +157,13 @@ func (f *failures) restarted() {
 	f.allEvicted(3500)
 	wait.Eventually(f.t, "all is in the cache", func() bool {
 		before := f.store.reads.Load()
-		f.forget()
+		f.dropPages(f.topic)
 		f.wantAll(f.topic, 0, 3500)
 		return f.store.reads.Load() == before
 	})
 	f.remount()
 	f.serve()
+	f.dropPages(f.topic)
 	before := f.store.reads.Load()
 	f.wantAll(f.topic, 0, 3500)
 	if f.store.reads.Load() != before {
@@ -182,27 +181,6 @@ func (f *failures) allEvicted(next uint64) {
 			f.t.Fatalf("a segment is not evicted: %+v", list)
 		}
 	}
-	f.forget()
+	f.dropPages(f.topic)
 	f.wantAll(f.topic, 0, next)
-}
-
-// complete waits until all messages of the topic can be read again.
-func (f *failures) complete(next uint64) {
-	f.t.Helper()
-	wait.Eventually(f.t, "all messages are back", func() bool {
-		return f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1 << 30}).Next == next
-	})
-}
-
-// forget takes the topic's segments out of the kernel's page cache.
-func (f *failures) forget() {
-	f.t.Helper()
-	logs, err := filepath.Glob(filepath.Join(f.partition(f.topic), "*.log"))
-	f.must(err)
-	for _, path := range logs {
-		file, err := os.Open(path)
-		f.must(err)
-		f.must(unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED))
-		f.must(file.Close())
-	}
 }

@@ -9,69 +9,23 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
-	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// newEvicted has a server with 14 segments in topic 1, all but the last evicted.
+// newEvicted has a server with 15 segments in topic 1, all but the last evicted.
 func newEvicted(t *testing.T, config iggyserver.Config) *mounted {
 	t.Helper()
 	m := newMounted(t, config, "")
 	m.serve()
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
-	m.send(1, 14_000)
-	if got := m.evict(); got < 13 {
+	m.send(1, 14_500)
+	if got := m.evict(); got != 14 {
 		t.Fatalf("%d segments are evicted", got)
 	}
 	return m
-}
-
-// TestStartWaitsForTheStore checks that a startup that needs the store loses nothing while the
-// store is unreachable. It covers segments that an older version has evicted, and a startup that
-// reads all bytes, as later releases of Iggy do.
-func TestStartWaitsForTheStore(t *testing.T) { bothInSoak(t, testStartWaitsForTheStore) }
-
-func testStartWaitsForTheStore(t *testing.T, persisted bool) {
-	cases := map[string]bool{"segments of an older version": false}
-	if simulated {
-		cases["a start that reads all"] = true
-	}
-	for what, readsAll := range cases {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
-			m := newEvicted(t, iggyserver.Config{Persisted: persisted, ReadsAll: readsAll})
-			m.stop()
-			m.must(m.daemon.Stop())
-			kept, err := filepath.Glob(filepath.Join(m.partition(1), ".tierfs-start-*"))
-			m.must(err)
-			if len(kept) < 13 {
-				t.Errorf("%d start files", len(kept))
-			}
-			for _, name := range kept {
-				m.must(os.Remove(name))
-			}
-			m.must(m.daemon.Start(m.ctx))
-			back := m.store.blockAll()
-			defer back()
-			m.store.reads.Store(0)
-			m.server, err = launch(m.root, m.config)
-			m.must(err)
-			wait.Eventually(t, "a read of the store", func() bool { return m.store.reads.Load() > 0 })
-			select {
-			case <-m.server.Process.Done():
-				t.Fatalf("the server has ended: %s", m.server.Log.Tail(5))
-			case <-time.After(10 * time.Second): // longer than any other read waits
-			}
-			back()
-			m.must(m.server.Serves(m.ctx))
-			m.wantAll(1, 0, 14_000)
-			m.stop()
-		})
-	}
 }
 
 // TestBareDirectory checks that a server running as root does not start on the unmounted backing
@@ -91,7 +45,7 @@ func testBareDirectory(t *testing.T, persisted bool) {
 	output := strings.ReplaceAll(err.Error(), m.config.Dir, "/var/lib/iggy")
 	iggy, err := layout.Find(layout.Iggy, 0)
 	m.must(err)
-	for _, quoted := range []string{m.documented("Error: "), iggy.UnmountedErrors("/var/lib/iggy")[0]} {
+	for _, quoted := range []string{m.documented("Cannot remove "), iggy.UnmountedErrors("/var/lib/iggy")[0]} {
 		if !strings.Contains(output, quoted) {
 			t.Errorf("tierfs quotes %s, and the server says %s", quoted, output)
 		}
@@ -106,13 +60,13 @@ func testBareDirectory(t *testing.T, persisted bool) {
 	m.restartBare()
 	found, err := m.daemon.Run(m.ctx, "check", "--config", m.daemon.Config(), m.config.Dir)
 	m.must(err)
-	if found.Code == 0 || !strings.Contains(found.Stdout+found.Stderr, "without which the broker does not start") {
+	if found.Code == 0 || !strings.Contains(found.Stdout+found.Stderr, "has no index file") {
 		t.Errorf("the check says, with status %d: %s%s", found.Code, found.Stdout, found.Stderr)
 	}
 	m.tierfs("check", "--repair", "--config", m.daemon.Config(), m.config.Dir)
 	m.must(m.daemon.Start(m.ctx))
 	m.serve()
-	m.wantAll(1, 0, 14_000)
+	m.wantAll(1, 0, 14_500)
 	m.stop()
 }
 
@@ -139,34 +93,90 @@ func (m *mounted) names() map[string]int64 {
 	return all
 }
 
-// TestDamagedIndexes checks that a deep check never advises deleting an index, which Iggy needs to
-// start, whether the segment is evicted or local. The repair that it advises must restore all
-// messages.
-func TestDamagedIndexes(t *testing.T) {
-	m := newEvicted(t, iggyserver.Config{})
-	m.send(1, 3000)
-	starts := m.baseOffsets(1)
+// TestGuardAfterACopy checks that a mount and a repair each restore the attribute that protects the
+// guard, which cp -a does not copy.
+func TestGuardAfterACopy(t *testing.T) {
+	m := newMounted(t, iggyserver.Config{}, "")
+	m.serve()
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
+	m.send(1, 2500)
+	m.evict()
 	m.stop()
 	m.must(m.daemon.Stop())
-	for suffix, start := range map[string]uint64{".remote": starts[0], ".log": starts[len(starts)-2]} {
-		stem := filepath.Join(m.partition(1), segment.FormatBaseOffset(start))
-		_, err := os.Stat(stem + suffix)
-		m.must(err)
-		index, err := os.ReadFile(stem + ".index")
-		m.must(err)
-		index[len(index)-8]++ // the position in the last entry
-		m.must(os.WriteFile(stem+".index", index, 0o644))
+	for _, by := range []string{"mount", "repair"} {
+		m.shell("cp -a runtime copy && chattr -i runtime/.tierfs-mount-first && rm -r runtime && mv copy runtime")
+		if by == "mount" {
+			m.must(m.daemon.Start(m.ctx))
+			m.must(m.daemon.Stop())
+		} else {
+			m.tierfs("check", "--repair", "--config", m.daemon.Config(), m.config.Dir)
+		}
+		if err := m.tryServe(); err == nil || !strings.Contains(err.Error(), "Cannot remove runtime directory") {
+			t.Fatalf("after a %s, the server starts on the bare directory: %v", by, err)
+		}
 	}
-	found, err := m.daemon.Run(m.ctx, "check", "--deep", "--all", "--config", m.daemon.Config(), m.config.Dir)
-	m.must(err)
-	advice := strings.ReplaceAll(found.Stdout, "do not delete", "")
-	if found.Code != 1 || strings.Count(advice, "does not match its segment") != 2 || strings.Count(advice, "check --repair") != 2 ||
-		strings.Contains(advice, "delete") || strings.Contains(advice, "remove") {
-		t.Errorf("the check says, with status %d: %s%s", found.Code, found.Stdout, found.Stderr)
-	}
-	m.tierfs("check", "--deep", "--repair", "--config", m.daemon.Config(), m.config.Dir)
-	m.must(m.daemon.Start(m.ctx))
-	m.serve()
-	m.wantAll(1, 0, 17_000)
+}
+
+// TestDamagedIndexes checks that the server rebuilds the missing, empty and wrong indexes of evicted segments.
+func TestDamagedIndexes(t *testing.T) {
+	t.Parallel()
+	m := newEvicted(t, iggyserver.Config{})
 	m.stop()
+	m.shell("cd streams/0/topics/1/partitions/0 && rm *01000.index && truncate -s 0 *02000.index && cp *04000.index *03000.index")
+	m.remount()
+	m.serve()
+	m.wantAll(1, 0, 14_500)
+	m.stop()
+	m.tierfs("check", "--deep", m.point)
+}
+
+// TestLostObjectAtStartup follows the guide for a server that does not start, because it cannot read a segment.
+func TestLostObjectAtStartup(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 3500)
+	m.take(m.segments(0)[1].Object)
+	m.remount()
+	if err := m.tryServe(); err == nil {
+		t.Fatal("the server starts")
+	}
+	if found := m.findings(); !strings.Contains(found, "00000000000000001000") {
+		t.Errorf("the check does not name the segment: %s", found)
+	}
+
+	m.shell("rm streams/0/topics/0/partitions/0/00000000000000001000.*")
+	m.follow(m.findings(), "echo ")
+	m.serve()
+	if got := m.do(iggyserver.Request{Do: "poll", Count: 1 << 30}); got.Count != 2500 || got.Next != 3500 {
+		t.Errorf("the topic has %d messages up to offset %d", got.Count, got.Next)
+	}
+}
+
+// TestGap checks that the check finds the gap for which a single server refuses a partition, and that its
+// command brings all other messages back, also for a later restore.
+func TestGap(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 5500)
+	m.stop()
+	m.shell("rm streams/0/topics/0/partitions/0/*2000.*")
+	m.serve()
+	m.wantRefused(0)
+
+	found := m.findings()
+	if !strings.Contains(found, "lacks the offsets 2000 to 2999") {
+		t.Errorf("the check says: %s", found)
+	}
+	m.follow(found, "echo ")
+	m.restart()
+	m.send(0, 1000)
+	if got := m.do(iggyserver.Request{Do: "poll", Count: 1 << 30}); got.Count != 5500 || got.Next != 6500 {
+		t.Errorf("the topic has %d messages up to offset %d", got.Count, got.Next)
+	}
+
+	m.evict()
+	m.unmount()
+	m.loseDisk()
+	m.restoreAndServe()
+	if got := m.do(iggyserver.Request{Do: "poll", Count: 1 << 30}); got.Count != 5000 || got.Next != 6000 {
+		t.Errorf("the restored topic has %d messages up to offset %d", got.Count, got.Next)
+	}
 }

@@ -59,15 +59,48 @@ func TestKilledDaemon(t *testing.T) {
 	}
 }
 
-// TestKilledServer checks that a server that was killed starts without the store, and has all
-// messages that it had written.
-func TestKilledServer(t *testing.T) {
+// TestKilledServer checks that a killed server keeps the same messages as on a plain directory. Unless the topic is
+// persisted, the server then truncates one uploaded segment and removes two, and continues at a later offset.
+func TestKilledServer(t *testing.T) { bothDurabilities(t, testKilledServer) }
+
+func testKilledServer(t *testing.T, persisted bool) {
 	t.Parallel()
-	m := newTopic(t, 2500)
-	m.must(m.server.Kill())
-	m.server = nil
-	m.serveWithoutStore()
-	m.send(0, 1000)
-	m.wantAll(0, 0, 3500)
-	m.stop()
+	crash := func(w *world, awaitUploads func()) (kept int) {
+		w.serve()
+		w.do(iggyserver.Request{Do: "create", Topic: 0})
+		w.send(0, 2500)
+		w.checkpoint()
+		w.send(0, 3000)
+		awaitUploads()
+		w.kill()
+
+		w.serve()
+		send := iggyserver.Request{Do: "send", Count: 1500, Batch: 250}
+		if !persisted {
+			send.Offset = w.sealed(0)[1]
+		}
+		w.do(send)
+		return w.do(iggyserver.Request{Do: "poll", Count: 1 << 30}).Count
+	}
+	config := iggyserver.Config{Persisted: persisted}
+	want := crash(newWorld(t, config), func() {})
+
+	m := newMounted(t, config, "")
+	if got := crash(m.world, func() { m.awaitUploads(5) }); got != want || (want == 7000) != persisted {
+		t.Errorf("the topic has %d messages, and %d on a plain directory", got, want)
+	}
+	m.awaitUploads(int64(len(m.baseOffsets(0)) - 1))
+	m.evict()
+	m.wantNoProblem("after the crash")
+
+	sealed := want - want%1000
+	if !persisted {
+		sealed = want - 500
+	}
+	m.unmount()
+	m.loseDisk()
+	m.restoreAndServe()
+	if got := m.do(iggyserver.Request{Do: "poll", Count: 1 << 30}).Count; got != sealed {
+		t.Errorf("the restored topic has %d messages, want %d", got, sealed)
+	}
 }

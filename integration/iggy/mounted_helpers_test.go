@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // mounted is a world with tierfs over the data directory, or over its streams directory.
@@ -22,6 +25,7 @@ type mounted struct {
 	daemon *daemon.Daemon
 	store  *store
 	point  string // the mount point
+	volume string // the id
 }
 
 // newMounted mounts with further lines of [mount], and with other tables of settings.
@@ -79,6 +83,9 @@ func (w *world) mountAt(point string, store *store, mount string, settings ...st
 		}
 	})
 	m.must(m.daemon.Start(m.ctx))
+	s, err := m.daemon.Status(m.ctx)
+	m.must(err)
+	m.volume = s.Volume
 	return m
 }
 
@@ -90,9 +97,10 @@ func (m *mounted) tierfs(args ...string) string {
 	return out
 }
 
-// evict uploads and evicts all eligible segments, and returns the total number of evicted segments.
+// evict forces checkpoints, uploads and evicts all eligible segments, and returns the total number of evicted segments.
 func (m *mounted) evict() int64 {
 	m.t.Helper()
+	m.checkpoint()
 	m.tierfs("evict", "--all", m.point)
 	return m.evicted()
 }
@@ -112,4 +120,31 @@ func (m *mounted) remount() {
 	}
 	m.must(m.daemon.Stop())
 	m.must(m.daemon.Start(m.ctx))
+}
+
+// awaitUploads waits until that many segments are in the store. Unlike evict, it writes no manifest.
+func (m *mounted) awaitUploads(segments int64) {
+	m.t.Helper()
+	wait.Eventually(m.t, "the uploads", func() bool {
+		s, err := m.daemon.Status(m.ctx)
+		return err == nil && s.Segments["sealed"] == 0 && s.Segments["uploaded"]+s.Segments["remote"] == segments
+	})
+}
+
+func (m *mounted) wantNoProblem(step string) {
+	m.t.Helper()
+	problems, err := m.daemon.Problems(m.ctx)
+	m.must(err)
+	if m.isDevelopmentBranch() {
+		problems = slices.DeleteFunc(problems, func(p status.Problem) bool { return p.Code == "format-untested" })
+	}
+	if len(problems) > 0 {
+		m.t.Errorf("%s, the status has %+v", step, problems)
+	}
+}
+
+// isDevelopmentBranch reports whether the server that has run is later than the release, and can tier topics itself.
+func (w *world) isDevelopmentBranch() bool {
+	format, _ := os.ReadFile(filepath.Join(w.config.Dir, "storage-format")) // missing before the first start
+	return strings.HasPrefix(string(format), "IGGY-METADATA-SEGMENTS-")
 }

@@ -3,11 +3,16 @@
 package iggy
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -33,22 +38,33 @@ func testLifecycleOnTierfs(t *testing.T, persisted bool) {
 }
 
 // TestSendsWhileTheStoreIsUnreachable checks that producers continue after a restart while many consumers
-// of evicted segments wait for an unresponsive store. The consumers get all messages once the store
-// recovers.
+// of evicted segments wait for an unresponsive store. No send has shown yet that the startup is over. The
+// consumers get all messages once the store recovers.
 func TestSendsWhileTheStoreIsUnreachable(t *testing.T) {
-	bothInSoak(t, testSendsWhileTheStoreIsUnreachable)
+	bothInSoak(t, func(t *testing.T, persisted bool) {
+		// With only streams mounted, tierfs does not see the file that the server writes when it serves.
+		for _, point := range []string{".", "streams"} {
+			t.Run("mount on "+point, func(t *testing.T) { testSendsWhileTheStoreIsUnreachable(t, persisted, point) })
+		}
+	})
 }
 
-func testSendsWhileTheStoreIsUnreachable(t *testing.T, persisted bool) {
-	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
+func testSendsWhileTheStoreIsUnreachable(t *testing.T, persisted bool, point string) {
+	// With one shard, all topics compete for the same workers.
+	w := newWorld(t, iggyserver.Config{Persisted: persisted, Env: []string{"IGGY_SHARDING_CPU_ALLOCATION=1"}})
+	w.serve()
+	w.stop()
+	m := w.mountAt(filepath.Join(w.config.Dir, point), startStore(t), "")
 	m.serve()
+	m.do(iggyserver.Request{Do: "create", Topic: 0})
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
-	m.send(1, 14_000)
-	if got := m.evict(); got < 12 {
+	m.send(1, 14_500)
+	if got := m.evict(); got != 14 {
 		t.Fatalf("%d segments are evicted", got)
 	}
-	m.remount()
-	m.serve()
+	m.restart()
+	m.dropCaches(1)
+
 	back := m.store.blockAll()
 	defer back()
 	m.store.reads.Store(0)
@@ -61,17 +77,44 @@ func testSendsWhileTheStoreIsUnreachable(t *testing.T, persisted bool) {
 		})
 	}
 	wait.Eventually(t, "the reads of the store", func() bool { return m.store.reads.Load() >= 7 })
-	// A send must not wait for the store. A cold read gives up after 9 s.
-	if got := m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 100, Batch: 100}); got.Took > 5*time.Second {
-		t.Errorf("a send takes %v", got.Took)
-	}
-	if s, err := m.daemon.Status(m.ctx); err != nil || len(s.BrokerStarts) > 0 {
+	if s, err := m.daemon.Status(m.ctx); err != nil || (len(s.BrokerStarts) > 0 && point == ".") {
 		t.Errorf("the server still starts: %+v, %v", s.BrokerStarts, err)
+	}
+
+	// A send must not wait for the store. A cold read gives up after 9 s.
+	for _, topic := range []int{0, 1} {
+		if got := m.do(iggyserver.Request{Do: "send", Topic: topic, Count: 100, Batch: 100}); got.Took > 5*time.Second {
+			t.Errorf("a send to topic %d takes %v", topic, got.Took)
+		}
 	}
 	back()
 	readers.Wait()
-	m.wantAll(1, 0, 14_100)
+	m.wantAllEventually(1, 14_600)
 	m.stop()
+}
+
+// dropCaches takes a topic's segments out of the kernel's page cache, and all segments out of the chunk cache.
+func (m *mounted) dropCaches(topic int) {
+	m.t.Helper()
+	m.dropPages(topic)
+	m.tierfs("cache", "drop", m.point)
+}
+
+func (m *mounted) dropPages(topic int) {
+	m.t.Helper()
+	for _, start := range m.baseOffsets(topic) {
+		file, err := os.Open(m.segmentFile(topic, start, ".log"))
+		m.must(err)
+		m.must(errors.Join(unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED), file.Close()))
+	}
+}
+
+// wantAllEventually waits until all messages of a topic can be read again.
+func (m *mounted) wantAllEventually(topic int, next uint64) {
+	m.t.Helper()
+	wait.Eventually(m.t, "all messages are back", func() bool {
+		return m.do(iggyserver.Request{Do: "poll", Topic: topic, Count: 1 << 30}).Next == next
+	})
 }
 
 // TestSlowStore checks that consumers get their messages from a slow store as long as they leave
@@ -83,14 +126,9 @@ func testSlowStore(t *testing.T, persisted bool) {
 	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
 	m.serve()
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
-	m.send(1, 28_000)
+	m.send(1, 28_500)
 	m.evict()
-	m.remount()
-	m.serve()
-	m.send(1, 100) // ends the server's startup phase
-	if s, err := m.daemon.Status(m.ctx); err != nil || len(s.BrokerStarts) > 0 {
-		t.Errorf("the server still starts: %+v, %v", s.BrokerStarts, err)
-	}
+	m.dropCaches(1)
 	poll := func(segment int) uint64 {
 		got, err := m.server.Do(m.ctx, iggyserver.Request{Do: "poll", Topic: 1, Offset: uint64(segment) * 1000, Count: 1})
 		if err != nil {

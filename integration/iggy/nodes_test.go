@@ -21,7 +21,7 @@ type nodes []*mounted
 func newNodes(t *testing.T, store *store) nodes {
 	t.Helper()
 	var all nodes
-	for _, config := range []iggyserver.Config{{}, {Persisted: true}, {}} {
+	for _, config := range []iggyserver.Config{{SaveEvery: 500}, {}, {Persisted: true}} {
 		m := newNode(t, store, config, "", "[retention]\ndelete_grace = \"0 s\"\n")
 		m.serve()
 		m.do(iggyserver.Request{Do: "create", Topic: 1})
@@ -30,12 +30,12 @@ func newNodes(t *testing.T, store *store) nodes {
 	return all
 }
 
-// send gives all nodes the same messages. Each writes them in parts of another size.
+// send gives all nodes the same messages. The first one flushes less often than the others.
 func (all nodes) send(count int) {
 	for ; count > 0; count -= 500 {
 		now := uint64(time.Now().UnixMicro())
-		for i, m := range all {
-			m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 500, Batch: 125, Flush: 500 >> i, Time: now})
+		for _, m := range all {
+			m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 500, Batch: 125, Time: now})
 		}
 	}
 }
@@ -74,9 +74,7 @@ func TestThreeNodes(t *testing.T) {
 	store := startStore(t)
 	all := newNodes(t, store)
 	behind := all[2]
-	status, err := behind.daemon.Status(behind.ctx)
-	behind.must(err)
-	begun, back := store.blockUpload("/" + status.Volume + "/")
+	begun, back := store.blockUpload("/" + behind.volume + "/")
 	defer back()
 	all.send(nodeMessages)
 	if !slices.Equal(all[0].checksums(".log"), all[1].checksums(".log")) || slices.Equal(all[0].checksums(".index"), all[1].checksums(".index")) {
@@ -140,13 +138,9 @@ func TestRestoreThreeNodes(t *testing.T) {
 	store := startStore(t)
 	store.share = "iggy"
 	all := newNodes(t, store)
-	var volumes []string
 	all.send(3500)
 	for _, m := range all {
 		m.evict()
-		status, err := m.daemon.Status(m.ctx)
-		m.must(err)
-		volumes = append(volumes, status.Volume)
 	}
 	all[2].unmount()
 	all[:2].send(2000)
@@ -159,7 +153,7 @@ func TestRestoreThreeNodes(t *testing.T) {
 	}
 	for i, m := range all {
 		m.loseDisk()
-		m.restoreAndServe("--volume", volumes[i])
+		m.restoreAndServe("--volume", m.volume)
 		if got := m.sealed(1); got != want || want[0] == 0 {
 			t.Errorf("node %d has the offsets %d, want %d", i, got, want)
 		}

@@ -3,14 +3,10 @@
 package iggy
 
 import (
-	"bytes"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
 // TestPlainDirectory checks that none of the server's operations loses data on a directory
@@ -26,55 +22,44 @@ func TestPlainDirectory(t *testing.T) {
 
 // TestServerHandlesDamagedFiles checks how the server handles missing and damaged files.
 func TestServerHandlesDamagedFiles(t *testing.T) {
+	const refused = 1 << 63
 	for what, tc := range map[string]struct {
-		damage func(log, index string) error
-		says   string // why it does not start; empty: it does
+		damage string // a command in the partition's directory
 		left   uint64 // the first offset that is left
 	}{
-		"a log is gone":    {func(log, _ string) error { return os.Remove(log) }, "", 1000},
-		"an index is gone": {func(_, index string) error { return os.Remove(index) }, "sparse index", 0},
-		"a torn index":     {func(_, index string) error { return os.Truncate(index, 10) }, "", 0},
-		"the first header that it reads is damaged": {func(log, index string) error { return zero(log, index) }, "divergence", 0},
+		"the first log is gone": {"rm *0000.log", 1000},
+		"a later log is gone":   {"rm *1000.log", refused},
+		"an index is gone":      {"rm *0000.index", 0},
+		"a torn index":          {"truncate -s 10 *0000.index", 0},
+		"a damaged header":      {"dd if=/dev/zero of=$(echo *0000.log) bs=256 count=1 conv=notrunc", refused},
+		"no write-ahead log":    {"rm -r prepares-*", refused},
 	} {
 		t.Run(what, func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t, iggyserver.Config{})
 			w.serve()
-			w.do(iggyserver.Request{Do: "create", Topic: 1})
-			w.send(1, 3000)
+			w.do(iggyserver.Request{Do: "create", Topic: 0})
+			w.send(0, 3500)
+			w.checkpoint()
 			w.stop()
-			dir := filepath.Join(w.config.Dir, "streams/0/topics/1/partitions/0")
-			first := filepath.Join(dir, segment.FormatBaseOffset(0))
-			if err := tc.damage(first+".log", first+".index"); err != nil {
-				t.Fatal(err)
+			w.shell("cd streams/0/topics/0/partitions/0 && " + tc.damage)
+
+			w.serve()
+			if tc.left == refused {
+				w.wantRefused(0)
+			} else {
+				w.wantAll(0, tc.left, 3500)
 			}
-			err := w.tryServe()
-			if tc.says != "" {
-				if err == nil || !strings.Contains(err.Error(), tc.says) {
-					t.Errorf("it says %v", err)
-				}
-				return
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			w.wantAll(1, tc.left, 3000)
 			w.stop()
 		})
 	}
 }
 
-// zero overwrites the batch header that the last index entry names.
-func zero(path, indexPath string) error {
-	index, err := os.ReadFile(indexPath)
-	if err != nil {
-		return err
+// wantRefused checks that the server does not serve a topic.
+func (w *world) wantRefused(topic int) {
+	w.t.Helper()
+	got, err := w.server.Do(w.ctx, iggyserver.Request{Do: "poll", Topic: topic, Count: 1})
+	if err == nil || !strings.Contains(err.Error(), iggyserver.Unavailable) {
+		w.t.Fatalf("a poll of topic %d gives %+v, %v", topic, got, err)
 	}
-	_, pos := iggyserver.IndexEntryAt(index, len(index)/iggyserver.IndexEntrySize-1)
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = f.WriteAt(bytes.Repeat([]byte{0}, iggyserver.BatchHeaderSize), pos)
-	return err
 }

@@ -15,33 +15,13 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // rarelyDescribed makes a mount write its manifests only after the first upload, after an
 // eviction by the command, and when it ends.
 const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
-
-// awaitUploads waits until that many segments are in the store. Unlike evict, it writes no manifest.
-func (m *mounted) awaitUploads(segments int64) {
-	m.t.Helper()
-	wait.Eventually(m.t, "the uploads", func() bool {
-		s, err := m.daemon.Status(m.ctx)
-		return err == nil && s.Segments["sealed"] == 0 && s.Segments["uploaded"]+s.Segments["remote"] == segments
-	})
-}
-
-// loseMachine kills the server and the mount, so that no further manifest is written, and empties
-// the mounted directory. It returns the flags that a restore then needs.
-func (m *mounted) loseMachine() []string {
-	m.t.Helper()
-	status, err := m.daemon.Status(m.ctx)
-	m.must(errors.Join(err, m.server.Kill(), m.daemon.Kill()))
-	m.server = nil
-	m.tierfs("unmount", m.point)
-	m.loseDisk()
-	return []string{"--take-ownership", "--volume", status.Volume}
-}
 
 // wantConsumed lets the consumer of a topic read count messages, which must begin at offset from.
 func (w *world) wantConsumed(topic int, from uint64, count int) {
@@ -61,7 +41,7 @@ func TestInterruptedRestore(t *testing.T) {
 	ctx, kill := context.WithCancel(m.ctx)
 	defer kill()
 	back := m.store.block(func(r *http.Request) bool {
-		seeding := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log")
+		seeding := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, bucket.SidecarSuffix)
 		if seeding {
 			kill()
 		}
@@ -72,7 +52,7 @@ func TestInterruptedRestore(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("the restore was not interrupted: %v", err)
 	}
-	if err := m.tryServe(); err == nil || !strings.Contains(err.Error(), "CannotRemoveRuntimeDirectory") {
+	if err := m.tryServe(); err == nil || !strings.Contains(err.Error(), "storage format") {
 		t.Fatalf("the server's startup on an unfinished restore: %v", err)
 	}
 	m.restoreAndServe()
@@ -104,24 +84,19 @@ func TestConsumerBeyondTheRestoredLog(t *testing.T) {
 	}
 }
 
-// TestConsumerAfterPurge checks that the offsets from before a purge do not apply to the messages
-// after it, although the last manifest still has them.
-func TestConsumerAfterPurge(t *testing.T) {
+// TestConsumerOfARecreatedTopic checks that the offsets of a deleted topic do not apply to the next one
+// with its number, although the last manifest still has them.
+func TestConsumerOfARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	m := newTopic(t, 1500, rarelyDescribed)
 	m.wantConsumed(0, 0, 700)
 	m.remount()
 	m.serve()
-	m.do(iggyserver.Request{Do: "purge", Topic: 0})
+	m.recreate(0)
 	m.send(0, 2500)
 	m.wantConsumed(0, 0, 100)
 	m.awaitUploads(2)
-	purged, err := os.ReadFile(filepath.Join(m.partition(0), "purge.gen"))
-	m.must(err)
 	m.restoreAndServe(append(m.loseMachine(), "--gaps", "keep")...)
-	m.stop()
-	m.must(os.WriteFile(filepath.Join(m.partition(0), "purge.gen"), purged, 0o644)) // the payloads depend on it
-	m.serve()
 	m.wantConsumed(0, 0, 2000)
 }
 
@@ -179,12 +154,11 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 	m.wantAll(1, 0, 500)
 	m.stop()
 
-	command := m.documented("cd streams/")
-	if found := m.findings(); !strings.Contains(found, command) || !strings.Contains(out, "partitions/0.fenced.0") {
-		t.Errorf("the restore and the check do not show the way back: %s%s", out, found)
+	if !strings.Contains(out, "partitions/0.fenced.0") {
+		t.Errorf("the restore does not name the directory: %s", out)
 	}
-	m.shell(command)
-	m.serveWithoutStore()
+	m.follow(m.findings(), "mkdir ")
+	m.serve()
 	m.send(1, 1500)
 	m.evict()
 	m.wantAll(1, 0, 4500)
@@ -202,7 +176,8 @@ func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
 	for _, metadata := range []string{"survived", "backup"} {
 		t.Run(metadata, func(t *testing.T) {
 			w := newWorld(t, iggyserver.Config{})
-			w.shell("mkdir streams")
+			w.serve() // the server refuses a new directory that is not empty
+			w.stop()
 			m := w.mountAt(filepath.Join(w.config.Dir, "streams"), startStore(t), "", rarelyDescribed)
 			m.serve()
 			m.do(iggyserver.Request{Do: "create", Topic: 0})
@@ -218,6 +193,7 @@ func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
 			if metadata == "backup" {
 				m.shell("rm -r metadata && cp -a ../backup metadata")
 			}
+			m.shell("rm -r partition-initialization") // as the restore says
 			m.restoreAndServe(append(flags, "--gaps", "keep")...)
 			if metadata == "backup" {
 				m.do(iggyserver.Request{Do: "create", Topic: 1})
@@ -227,11 +203,7 @@ func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
 			m.wantAll(1, 0, 500)
 			m.stop()
 
-			command := strings.Replace(m.documented("cd streams/"), "cd streams/", "cd ", 1)
-			if found := m.findings(); !strings.Contains(found, command) {
-				t.Errorf("the check does not show the way back: %s", found)
-			}
-			m.shell("cd streams && " + command)
+			m.follow(m.findings(), "mkdir ")
 			m.serve()
 			m.wantAll(0, 0, 1000)
 			m.wantAll(1, 0, 3000)
@@ -271,7 +243,7 @@ func TestListTopics(t *testing.T) {
 	m.wantListed(0, map[string]uint64{"0/0": 3000, "0/1": 0})
 
 	// The manifests know nothing of these changes.
-	m.do(iggyserver.Request{Do: "purge", Topic: 0})
+	m.recreate(0)
 	m.send(0, 2500)
 	m.do(iggyserver.Request{Do: "create", Topic: 2})
 	m.send(2, 2500)

@@ -45,22 +45,28 @@ func (m *mounted) loseDisk() {
 	m.must(os.Mkdir(m.point, 0o755))
 }
 
-// restoreAndServe restores the data directory, and checks that the server starts without reading
-// from the store.
+// loseMachine kills the server and the mount, so that no further manifest is written, and empties
+// the mounted directory. It returns the flags that a restore then needs.
+func (m *mounted) loseMachine() []string {
+	m.t.Helper()
+	m.kill()
+	m.must(m.daemon.Kill())
+	m.tierfs("unmount", m.point)
+	m.loseDisk()
+	return []string{"--take-ownership", "--volume", m.volume}
+}
+
+// restoreAndServe restores the data directory, mounts it and starts the server.
 func (m *mounted) restoreAndServe(args ...string) string {
 	m.t.Helper()
 	out := m.tierfs(m.restoreArgs(args...)...)
 	m.must(m.daemon.Start(m.ctx))
-	reads := m.store.reads.Load()
 	m.serve()
-	if n := m.store.reads.Load() - reads; n > 0 {
-		m.t.Errorf("the startup has read %d times from the store", n)
-	}
 	return out
 }
 
 // sealed returns the offsets of a topic that are in sealed segments.
-func (m *mounted) sealed(topic int) [2]uint64 {
-	starts := m.baseOffsets(topic)
+func (w *world) sealed(topic int) [2]uint64 {
+	starts := w.baseOffsets(topic)
 	return [2]uint64{starts[0], starts[len(starts)-1]}
 }

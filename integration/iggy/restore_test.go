@@ -13,22 +13,19 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 )
 
-// changeTopics gives each of the topics 0 to 5 another scenario, and evicts all that may go. The
+// changeTopics gives each of the topics 0 to 4 another scenario, and evicts all that may go. The
 // objects of the deleted messages stay in the store. It returns the sealed offsets of each topic.
 func (m *mounted) changeTopics() map[int][2]uint64 {
 	m.t.Helper()
-	m.send(0, 2500)
-	m.do(iggyserver.Request{Do: "purge", Topic: 1})
+	m.send(0, 2000)
+	m.recreate(1)
 	m.send(1, 1500)
 	m.do(iggyserver.Request{Do: "retain", Topic: 2, Count: 2})
-	m.do(iggyserver.Request{Do: "delete", Topic: 3})
-	m.do(iggyserver.Request{Do: "create", Topic: 3})
-	m.send(3, 1500)
+	m.recreate(3)
 	m.do(iggyserver.Request{Do: "delete", Topic: 4})
-	m.do(iggyserver.Request{Do: "purge", Topic: 5})
 	m.evict()
 	want := map[int][2]uint64{}
-	for _, topic := range []int{0, 1, 2, 3, 5} {
+	for _, topic := range []int{0, 1, 2, 3} {
 		want[topic] = m.sealed(topic)
 	}
 	return want
@@ -37,7 +34,7 @@ func (m *mounted) changeTopics() map[int][2]uint64 {
 func (m *mounted) fillTopics() {
 	m.t.Helper()
 	m.serve()
-	for topic := range 6 {
+	for topic := range 5 {
 		m.do(iggyserver.Request{Do: "create", Topic: topic})
 		m.send(topic, 3500)
 	}
@@ -81,7 +78,7 @@ func TestRestoreLostDisk(t *testing.T) {
 	m.wantTopics(want)
 }
 
-// TestRestoreOlder checks that a snapshot of the disk gets the later messages, purges, deletions
+// TestRestoreOlder checks that a snapshot of the disk gets the later messages, deletions
 // and metadata.
 func TestRestoreOlder(t *testing.T) {
 	t.Parallel()

@@ -5,7 +5,6 @@ package iggy
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,8 +14,6 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
-	"github.com/tierfs/tierfs/internal/testutil/wait"
-	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // The two kinds of payload have the same length, so a refilled segment has its former size.
@@ -31,35 +28,26 @@ const (
 // the same boundary. A plain directory gets the same operations.
 func TestWALRollbackAcrossRoll(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]rollbackCase{
-		"later names stay":     {mode: "writeback"},
-		"later names unlinked": {mode: "through", unlinksLater: true, awaitsRetry: true},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, mode := range []string{"writeback", "through"} {
+		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			c.run(t)
+			testWALRollbackAcrossRoll(t, mode)
 		})
 	}
 }
 
-type rollbackCase struct {
-	mode         string
-	unlinksLater bool // only newer versions of the WAL unlink the later segments during the rollback
-	awaitsRetry  bool // wait for the daemon's own upload after the checkpoint
-}
-
-func (c rollbackCase) run(t *testing.T) {
-	m := newMounted(t, iggyserver.Config{}, fmt.Sprintf("writes = %q", c.mode))
+func testWALRollbackAcrossRoll(t *testing.T, mode string) {
+	m := newMounted(t, iggyserver.Config{}, fmt.Sprintf("writes = %q", mode))
 	m.serve()
 	m.do(iggyserver.Request{Do: "create", Topic: 0})
 	m.stop()
 
 	control := &wal{world: m.world, dir: t.TempDir()}
-	control.replayRollback(c.unlinksLater, func(string) {})
+	control.replayRollback(func(string) {})
 	control.checkpoint()
 
 	w := &wal{world: m.world, dir: m.partition(0)}
-	w.replayRollback(c.unlinksLater, func(step string) {
+	w.replayRollback(func(step string) {
 		m.evict() // uploads all that the mount regards as sealed
 		m.wantNoProblem(step)
 		if n := strings.Count(m.cat(), discarded); n > 0 {
@@ -67,10 +55,8 @@ func (c rollbackCase) run(t *testing.T) {
 		}
 	})
 
+	m.awaitUploads(2) // the records show the commit
 	w.checkpoint()
-	if c.awaitsRetry {
-		m.must(wait.Until(m.ctx, func() (bool, error) { return m.segments(0)[1].Object != "", nil }))
-	}
 	if n := m.evict(); n != 2 {
 		t.Errorf("%d segments are evicted: %+v", n, m.segments(0))
 	}
@@ -98,15 +84,6 @@ func (m *mounted) cat() string {
 	return m.tierfs("cat", "--config", m.daemon.Config(), "--format", "raw", "0/0")
 }
 
-func (m *mounted) wantNoProblem(step string) {
-	m.t.Helper()
-	var s status.Status
-	m.must(json.Unmarshal([]byte(m.tierfs("status", "--json", m.point)), &s))
-	if len(s.Problems) > 0 {
-		m.t.Errorf("%s, the status has %+v", step, s.Problems)
-	}
-}
-
 // A wal writes the segments of a partition through hard links in its own directory.
 type wal struct {
 	*world
@@ -115,11 +92,15 @@ type wal struct {
 	tail  *os.File
 	size  int64  // of tail
 	next  uint64 // the offset of the next message
+	start uint64 // the base offset of tail
+
+	records    []byte // of the operations since the last checkpoint
+	op, commit uint64
 }
 
 // replayRollback leaves segments at the offsets 0, 100 and 200, of which the last two have links. It
 // calls observe after each step.
-func (w *wal) replayRollback(unlinksLater bool, observe func(step string)) {
+func (w *wal) replayRollback(observe func(step string)) {
 	defer func() { _ = w.tail.Close() }() // after a failure, it would keep the mount busy
 	w.must(os.MkdirAll(filepath.Join(w.dir, "prepares-1"), 0o755))
 	w.roll()
@@ -127,23 +108,21 @@ func (w *wal) replayRollback(unlinksLater bool, observe func(step string)) {
 	w.roll()
 	w.checkpoint()
 	w.append(committed, 50)
-	link, size, next := w.links[len(w.links)-1], w.size, w.next
+	before := *w
 
 	w.append(discarded, 50)
 	w.roll()
 	w.append(discarded, 20)
 	observe("after the uncommitted roll")
 
-	if unlinksLater {
-		w.must(os.Remove(w.public(200)))
-	}
 	w.must(w.tail.Close())
 	var err error
-	w.tail, err = os.OpenFile(link, os.O_RDWR, 0)
+	w.tail, err = os.OpenFile(before.links[len(before.links)-1], os.O_RDWR, 0)
 	w.must(err)
-	w.must(w.tail.Truncate(size))
+	w.must(w.tail.Truncate(before.size))
 	w.must(w.tail.Sync())
-	w.size, w.next = size, next
+	w.size, w.next, w.start, w.op = before.size, before.next, before.start, before.op
+	w.writeRecords(before.records)
 	observe("after the rollback")
 
 	w.append(committed, 50)
@@ -176,15 +155,10 @@ func (w *wal) roll() {
 	w.must(os.Link(public, link))
 	w.links = append(w.links, link)
 
-	index := binary.LittleEndian.AppendUint64(nil, w.next)
-	index = binary.LittleEndian.AppendUint64(index, uint64(segmenttest.Time(w.next).UnixMicro()))
-	index = binary.LittleEndian.AppendUint64(index, 0)
-	w.must(os.WriteFile(strings.TrimSuffix(public, ".log")+".index", index, 0o644))
-
 	if w.tail != nil {
 		w.must(w.tail.Close())
 	}
-	w.tail, w.size = file, 0
+	w.tail, w.size, w.start = file, 0, w.next
 }
 
 // append writes messages in batches of ten.
@@ -201,13 +175,33 @@ func (w *wal) append(kind string, count int) {
 		w.must(err)
 		w.size += int64(len(batch))
 		w.next += 10
+
+		w.op++
+		w.writeRecords(append(w.records, segmenttest.IggyRecord(w.op, w.commit, w.start)...))
+		if kind == committed {
+			w.commit = w.op
+		}
 	}
 	w.must(w.tail.Sync())
 }
 
-// checkpoint removes all links but that of the last segment.
+func (w *wal) writeRecords(records []byte) {
+	w.t.Helper()
+	w.records = records
+	w.must(os.WriteFile(filepath.Join(w.dir, "prepares-1/prepares-0.wal"), records, 0o644))
+}
+
+// checkpoint flushes, which creates the indexes, and removes all links but that of the last segment.
 func (w *wal) checkpoint() {
 	w.t.Helper()
+	for start := uint64(0); start <= w.start; start += 100 {
+		index := binary.LittleEndian.AppendUint64(nil, start)
+		index = binary.LittleEndian.AppendUint64(index, uint64(segmenttest.Time(start).UnixMicro()))
+		index = binary.LittleEndian.AppendUint64(index, 0)
+		w.must(os.WriteFile(strings.TrimSuffix(w.public(start), ".log")+".index", index, 0o644))
+	}
+
+	w.writeRecords(nil)
 	for _, link := range w.links[:len(w.links)-1] {
 		w.must(os.RemoveAll(link)) // an earlier checkpoint may have removed it
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
 )
 
@@ -22,7 +23,8 @@ type store struct {
 	server  *httptest.Server
 	memory  *s3test.Memory
 	share   string       // the setting store.share of its volumes
-	reads   atomic.Int64 // GETs of segments
+	reads   atomic.Int64 // GETs of segments and of their indexes
+	sent    atomic.Int64 // the bytes of segments in the responses
 	delay   atomic.Int64 // of each request, in nanoseconds
 	refuses atomic.Bool  // connections end without an answer
 
@@ -43,8 +45,12 @@ func startStore(t *testing.T) *store {
 }
 
 func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, bucket.SidecarSuffix) {
+		s.reads.Add(1)
+	}
 	if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log") {
 		s.reads.Add(1)
+		w = countingWriter{w, &s.sent}
 	}
 	if s.refuses.Load() {
 		panic(http.ErrAbortHandler)
@@ -64,6 +70,16 @@ func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	time.Sleep(time.Duration(s.delay.Load()))
 	s.memory.ServeHTTP(w, r)
+}
+
+type countingWriter struct {
+	http.ResponseWriter
+	bytes *atomic.Int64
+}
+
+func (w countingWriter) Write(p []byte) (int, error) {
+	w.bytes.Add(int64(len(p)))
+	return w.ResponseWriter.Write(p)
 }
 
 // blockAll blocks all requests until back is called.

@@ -9,12 +9,14 @@ import (
 	"testing"
 )
 
-// TestFilesOfLaterServers checks that the files of Iggy 0.10 survive a restore, and that the operator
+// TestFilesOfLaterServers checks that the files of a later server survive a restore, and that the operator
 // learns of the untested format and of a file that is too large.
 func TestFilesOfLaterServers(t *testing.T) {
 	t.Parallel()
 	m := newTopic(t, 3500)
-	files := []string{filepath.Join(m.point, "storage-format"), filepath.Join(m.partition(0), "created.revision")}
+	m.wantNoProblem("with the tested format")
+	m.stop()
+	files := []string{filepath.Join(m.point, "storage-format"), filepath.Join(m.partition(0), "later.file")}
 	for _, name := range files {
 		m.must(os.WriteFile(name, []byte("IGGY-99\n"), 0o644))
 	}
@@ -28,10 +30,10 @@ func TestFilesOfLaterServers(t *testing.T) {
 	}
 	wantWarning("status")
 	wantWarning("doctor", "--config", m.daemon.Config())
-	m.unmount()
+	m.must(m.daemon.Stop())
 	wantWarning("doctor", "--config", m.daemon.Config())
 	m.loseDisk()
-	if out := m.restoreAndServe(); !strings.Contains(out, `"large"`) {
+	if out := m.tierfs(m.restoreArgs()...); !strings.Contains(out, `"large"`) {
 		t.Errorf("the restore does not name the large file: %s", out)
 	}
 	for _, name := range files {

@@ -40,13 +40,14 @@ type world struct {
 	config iggyserver.Config
 	root   string
 	server *iggyserver.Server // nil: none runs
+	lives  map[int]uint64     // how often each topic has been deleted
 }
 
 func newWorld(t *testing.T, config iggyserver.Config) *world {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
+	ctx, cancel := context.WithTimeout(t.Context(), 4*wait.Timeout())
 	t.Cleanup(cancel)
-	w := &world{t: t, ctx: ctx, config: config, root: t.TempDir()}
+	w := &world{t: t, ctx: ctx, config: config, root: t.TempDir(), lives: map[int]uint64{}}
 	w.config.Dir = filepath.Join(w.root, "data")
 	w.must(os.Mkdir(w.config.Dir, 0o755))
 	t.Cleanup(func() {
@@ -96,17 +97,54 @@ func (w *world) restart() {
 
 func (w *world) do(r iggyserver.Request) iggyserver.Reply {
 	w.t.Helper()
+	r.Life = w.lives[r.Topic]
 	reply, err := w.server.Do(w.ctx, r)
 	w.must(err)
+	if r.Do == "delete" {
+		w.lives[r.Topic]++
+	}
 	return reply
 }
 
-// send sends messages in flushes of two batches.
+// kill ends the server as a crash does.
+func (w *world) kill() {
+	w.t.Helper()
+	w.must(w.server.Kill())
+	w.server = nil
+}
+
+// recreate deletes a topic, and creates an empty one with its number.
+func (w *world) recreate(topic int) {
+	w.t.Helper()
+	w.do(iggyserver.Request{Do: "delete", Topic: topic})
+	w.do(iggyserver.Request{Do: "create", Topic: topic})
+}
+
+// checkpoint makes the write-ahead logs remove their links, so that all segments before the one with the last
+// message can be evicted.
+func (w *world) checkpoint() {
+	w.t.Helper()
+	for topic := range 10 {
+		switch {
+		case w.server == nil || w.config.Links(topic) <= 1:
+		case !w.config.Persisted && w.config.Cluster == nil: // much faster on a real server
+			w.restart()
+			w.must(wait.Until(w.ctx, func() (bool, error) { return w.config.Links(topic) <= 1, nil }))
+		default:
+			w.do(iggyserver.Request{Do: "checkpoint", Topic: topic})
+		}
+	}
+}
+
+// segmentFile returns the path of a segment's file.
+func (w *world) segmentFile(topic int, start uint64, suffix string) string {
+	return filepath.Join(w.partition(topic), segment.FormatBaseOffset(start)+suffix)
+}
+
+// send sends messages in batches of which four fill a segment.
 func (w *world) send(topic, count int) {
 	w.t.Helper()
-	for ; count > 0; count -= 500 {
-		w.do(iggyserver.Request{Do: "send", Topic: topic, Count: min(count, 500), Batch: 250})
-	}
+	w.do(iggyserver.Request{Do: "send", Topic: topic, Count: count, Batch: 250})
 }
 
 // wantAll polls a topic and checks that it has exactly the messages from offset from up to next.
@@ -133,6 +171,4 @@ func (w *world) baseOffsets(topic int) (starts []uint64) {
 	return starts
 }
 
-func (w *world) partition(topic int) string {
-	return filepath.Join(w.config.Dir, "streams/0/topics", string(rune('0'+topic)), "partitions/0")
-}
+func (w *world) partition(topic int) string { return w.config.PartitionDir(topic) }

@@ -14,14 +14,16 @@ import (
 // index without a segment. names are the directory's backing file names (see [FileNames]), and path
 // is relative to the volume's root. rules is nil if the layout is unknown.
 //
-// A directory has no holes if its layout has no index, if it is not a partition, or if it is being
-// deleted. A segment that the broker is about to delete or replace (N.log.deleted and the like)
-// counts as present, because the broker finishes that operation at its next startup.
+// A directory has no holes if its layout has no index, if it is not a partition, if the broker
+// tiers it itself, or if it is being deleted. A segment that the broker is about to delete or
+// replace (N.log.deleted and the like) counts as present, because the broker finishes that
+// operation at its next startup.
 func Holes(rules *layout.Broker, path string, names []string) []uint64 {
 	suffix := bucket.IndexSuffix
 	if rules != nil {
 		suffix = rules.IndexSuffix()
-		if _, why := rules.Classify(path); suffix == "" || why != "" {
+		isBrokersChain := func(name string) bool { return rules.Disqualifies(name) == layout.TieredByBroker }
+		if _, why := rules.Classify(path); suffix == "" || why != "" || slices.ContainsFunc(names, isBrokersChain) {
 			return nil
 		}
 	}

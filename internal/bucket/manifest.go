@@ -98,8 +98,8 @@ type LogState struct {
 	// StartSeen is when the writer first saw this Start, by its own clock. It is zero if Start is 0,
 	// or if the writer did not record it.
 	StartSeen time.Time `json:"start_seen,omitzero"`
-	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's purge.gen,
-	// anchors and consumer offsets.
+	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's anchors
+	// and consumer offsets.
 	Files map[string][]byte `json:"files,omitempty"`
 
 	// Compacted is as in [Manifest].
@@ -112,6 +112,10 @@ type LogState struct {
 	// FirstTimestamp is the first timestamp of the first readable segment, in microseconds, or 0 if
 	// there is no such segment. It is set only for Iggy.
 	FirstTimestamp int64 `json:"first_timestamp,omitempty"`
+	// OneReplica is set if Iggy keeps the partition on no other node.
+	OneReplica bool `json:"one_replica,omitempty"`
+	// TieredByBroker is set if Iggy uploads and evicts the partition's segments itself.
+	TieredByBroker bool `json:"tiered_by_broker,omitempty"`
 }
 
 // These are the names of the Kafka files that manifests contain.

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Iggy has neither topic ids nor leader epochs on its disk. A purge, a fence and a new topic with a
-// reused number all restart the offsets in the same directory, while the earlier uploads are still in
+// Iggy has neither topic ids nor leader epochs on its disk. A fence and a new topic with a
+// reused number both restart the offsets in the same directory, while the earlier uploads are still in
 // the store. The server's timestamps tell these lineages apart: offsets and timestamps rise together
 // within one lineage.
 
@@ -52,6 +52,16 @@ func (v *Volume) ListsIggy() bool {
 func (v *Volume) Lists(name string) bool {
 	_, ok := v.logs[name]
 	return ok
+}
+
+// TieredByIggy returns the partitions whose segments the server uploads and evicts itself.
+func (v *Volume) TieredByIggy() (names []string) {
+	for name, state := range v.logs {
+		if state.TieredByBroker {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // IggyLog has what only a log of Iggy has. It is zero for other layouts.

@@ -62,6 +62,7 @@ func (col *iggyCollector) decideIggyLineage() {
 	}
 	col.dropSegments(func(s *Segment) bool { return !own[s] && (s.last < col.Since || col.rewritten(s)) })
 	col.dropReplacedLog(own)
+	col.dropAnchoredGaps(own)
 	if restart := col.lastRestart(own); restart != nil {
 		col.dropSegments(func(s *Segment) bool { return s.first < restart.first })
 		col.start.offset = restart.Start
@@ -70,10 +71,10 @@ func (col *iggyCollector) decideIggyLineage() {
 		col.keepsObjects = true
 		if col.Listed != nil {
 			col.dropConsumerOffsets()
-			col.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +
+			col.addMetadataConflict("the partition was fenced, or its topic was recreated, after the last copy of the server's metadata. " +
 				"The earlier messages and their consumer offsets are not restored")
 		} else {
-			col.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
+			col.add(LeftOut, 0, Unbounded, "the segments from before a fence or a recreation of the topic are not restored")
 		}
 	}
 	dropped := func(rec marker.Marker) bool { return col.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
@@ -121,6 +122,22 @@ func (col *iggyCollector) rewritten(s *Segment) bool {
 	markers := col.own.markers()
 	i := sort.Search(len(markers), func(i int) bool { return markers[i].Start > s.End })
 	return i > 0 && s.last < markers[i-1].FirstTimestamp
+}
+
+// dropAnchoredGaps removes the uploads with offsets that the log skips. A server drops the messages that were not
+// durable at its crash, and its anchor then fits only the truncated log.
+func (col *iggyCollector) dropAnchoredGaps(own map[*Segment]bool) {
+	if col.Listed == nil {
+		return
+	}
+	for _, content := range col.Listed.Files {
+		if gap, ok := iggy.ParseAnchor(content); ok {
+			col.dropSegments(func(s *Segment) bool {
+				isEarlier := s.last < col.Listed.Written.UnixMicro() // a later log may have these offsets
+				return !own[s] && isEarlier && s.End > gap.End && s.Start < gap.Next
+			})
+		}
+	}
 }
 
 // dropReplacedLog removes the log that the server began at a fence, if the operator has since moved

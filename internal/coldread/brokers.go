@@ -14,6 +14,9 @@ import (
 // stallTimeout is how long a startup may last without progress.
 const stallTimeout = 10 * time.Minute
 
+// minMeasured is the evicted data, in bytes, from which the duration of a startup shows its speed.
+const minMeasured = 256 << 20
+
 // startupPending is the end time that a StartupTable stores for a process that has created segments
 // but has not yet opened an existing one, so that its startup may still follow. Older binaries read
 // the value as a startup that ended long ago.
@@ -30,6 +33,7 @@ type StartupTable interface {
 // startups tracks the broker processes and which of them are starting.
 type startups struct {
 	active atomic.Int32 // the number of brokers that are starting
+	rate   atomic.Int64 // see Policy.StartupRate
 	table  StartupTable // nil if the state is not preserved
 
 	mu       sync.Mutex // guards the following fields; a leaf lock, except for table
@@ -51,10 +55,7 @@ type broker struct {
 	saved           time.Time // the time of the progress that was last saved
 	waiting         int       // waiting reads that are certainly part of the startup
 	segments, bytes int64
-	lastOpened      time.Time // when the process last opened a segment for writing
-	// opensUnknown is set if only a previous daemon knew which segments the process has opened.
-	opensUnknown bool
-	stamp        fileStamp // the serving file when the broker began to load its partitions
+	stamp           fileStamp // the serving file when the broker began to load its partitions
 }
 
 type phase uint8
@@ -77,7 +78,7 @@ func (s *startups) inherit(k StartupTable) {
 	}
 	now := time.Now()
 	for _, saved := range k.Starts() {
-		b := &broker{phase: over, opensUnknown: true}
+		b := &broker{phase: over}
 		switch {
 		case saved.Until.After(startupPending):
 			b = &broker{phase: ongoing, inherited: true, began: saved.Since, last: now, saved: now}
@@ -95,34 +96,28 @@ func (s *startups) inherit(k StartupTable) {
 func (s *startups) opened(tid uint32, o Opening, serving fileStamp, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p, ok := s.processOf(tid, now)
-	if !ok {
-		return
-	}
-	b := s.brokers[p]
+	p, b := s.register(tid, now)
 	if b == nil {
-		s.forgetExited()
-		b = new(broker)
-		s.brokers[p] = b
-		s.save(p, b)
-	}
-	again := o.Segment.openedBy.Swap(p.key()) == p.key()
-	switch {
-	case o.Created || b.phase == over:
 		return
-	case b.phase == pending:
-		*b = broker{phase: ongoing, began: now, waiting: b.waiting, opensUnknown: b.opensUnknown}
-		s.active.Add(1)
 	}
-	b.lastOpened = now
+
+	again := o.Segment.openedBy.Swap(p.key()) == p.key()
+	if o.Created || b.phase == over {
+		return
+	}
+	s.load(p, b, o.UsedFirst, serving, now)
 	if !again || b.segments == 0 {
 		b.segments++
 	}
-	if !b.loading { // until now, a previous process may still have been exiting
-		b.loading = !o.UsedFirst
-		b.stamp = serving
+}
+
+// named records that a process with the name of the broker's program reads evicted data.
+func (s *startups) named(tid uint32, serving fileStamp, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p, b := s.register(tid, now); b != nil && b.phase != over {
+		s.load(p, b, false, serving, now)
 	}
-	s.progress(p, b, now)
 }
 
 // read records that a thread has read the given number of bytes of an evicted segment, or has made
@@ -194,35 +189,6 @@ func (s *startups) processes() []process {
 	return slices.Collect(maps.Keys(s.brokers))
 }
 
-// hasOpened reports whether a thread's process has opened the segment for writing, or may have done
-// so before this policy was created.
-func (s *startups) hasOpened(tid uint32, segment *Segment, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p, ok := s.processOf(tid, now)
-	b := s.brokers[p]
-	if !ok || b == nil {
-		return false
-	}
-	mayHaveOpenedEarlier := b.opensUnknown && b.phase == over
-	return segment.openedBy.Load() == p.key() || mayHaveOpenedEarlier
-}
-
-// openIdleTime is how long a starting broker must have opened no segment before its read of an
-// already opened segment counts as a consumer's read.
-const openIdleTime = 10 * time.Second
-
-// endIfConsuming ends the startup of a thread's process if the process reads a segment that it has
-// already opened and has opened no segment recently. Such a process is serving clients.
-func (s *startups) endIfConsuming(tid uint32, segment *Segment, now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p, b := s.startupOf(tid, now)
-	if b != nil && segment.openedBy.Load() == p.key() && now.Sub(b.lastOpened) > openIdleTime {
-		s.end(p, b)
-	}
-}
-
 func (s *startups) admit(tid uint32, decide func(pid uint32, inherited bool) bool) bool {
 	s.mu.Lock()
 	p, ok := s.processOf(tid, time.Now())
@@ -277,6 +243,9 @@ func (s *startups) endServing(now fileStamp) {
 	for p, b := range s.brokers {
 		switch {
 		case !now.known:
+		case now.serves:
+			b.loading = true
+			s.end(p, b)
 		case !b.stamp.known: // the startup began before a takeover
 			b.stamp = now
 		case now != b.stamp:
@@ -305,6 +274,33 @@ func (s *startups) list(now time.Time) (all []status.BrokerStart) {
 }
 
 // The following methods require that the caller holds s.mu.
+
+// register makes the process of a thread a known broker. The state is nil if the process has exited.
+func (s *startups) register(tid uint32, now time.Time) (process, *broker) {
+	p, ok := s.processOf(tid, now)
+	if ok && s.brokers[p] == nil {
+		s.forgetExited()
+		s.brokers[p] = new(broker)
+		s.save(p, s.brokers[p])
+	}
+	return p, s.brokers[p]
+}
+
+// load records that a broker loads a partition, which begins or continues its startup.
+func (s *startups) load(p process, b *broker, usedFirst bool, serving fileStamp, now time.Time) {
+	if b.phase == pending {
+		*b = broker{phase: ongoing, began: now, waiting: b.waiting}
+		s.active.Add(1)
+	}
+	if !b.loading { // until now, a previous process may still have been exiting
+		b.loading = !usedFirst
+		b.stamp = serving
+	}
+	s.progress(p, b, now)
+	if serving.serves {
+		s.end(p, b)
+	}
+}
 
 // startupOf returns the process of a thread and its state. The state is nil unless the process is
 // starting.
@@ -345,6 +341,10 @@ func (s *startups) end(p process, b *broker) {
 	if b.phase != ongoing {
 		return
 	}
+	if took := b.last.Sub(b.began); b.bytes >= minMeasured && took > 0 && !b.inherited {
+		s.rate.Store(int64(float64(b.bytes) / took.Seconds()))
+	}
+
 	s.active.Add(-1)
 	b.phase = pending
 	if b.loading {

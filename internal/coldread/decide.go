@@ -111,7 +111,8 @@ func decide(f facts) plan {
 		return plan{reader: beforeSendReader, guard: guardSlots, delivering: f.budget, silent: f.budget}
 
 	case f.neverRetries || f.startup == certain:
-		return plan{reader: essentialReader, delivering: noLimit, silent: noLimit}
+		// A startup occupies one worker of each ring, so only consumers can be in the way of the guard.
+		return plan{reader: essentialReader, guard: f.guard(), delivering: noLimit, silent: noLimit}
 
 	case f.owner == otherProcess:
 		return programPlan(f)

@@ -51,6 +51,7 @@ func TestDecide(t *testing.T) {
 		"a new Iggy":                {iggy, facts{startup: certain}, unlimited},
 
 		"possibly a startup":    {generic, facts{owner: broker, startup: possible}, row{normal, short, short, noLimit, noGuard}},
+		"Iggy's startup":        {iggy, facts{owner: broker, startup: certain}, row{normal, noLimit, noLimit, 0, guardRing}},
 		"possibly one of Iggy":  {iggy, facts{owner: broker, startup: possible}, row{normal, timeout, short, noLimit, noGuard}},
 		"an unrecognized Iggy":  {iggy, facts{startup: possible}, row{normal, timeout, short, noLimit, noGuard}},
 		"a lookup":              {kafka, facts{owner: broker, step: lookupStep}, row{urgent, timeout, minWait, timeout, guardLookup}},

@@ -27,9 +27,8 @@ const maxOlder = 4096
 
 // identity describes the process of a thread.
 type identity struct {
-	owner       owner
-	brokerRuns  bool // a broker of the volume is known and has not exited
-	isNewBroker bool // the process has the name of the broker's program, and is newer than the daemon
+	owner      owner
+	brokerRuns bool // a broker of the volume is known and has not exited
 }
 
 // identify finds out whether a thread of the given name belongs to the broker.
@@ -45,10 +44,11 @@ func (p *Policy) identify(tid uint32, name string) identity {
 
 	switch {
 	case !found:
+	case rules != nil && rules.Program() != "" && linux.ThreadName(process.pid) == rules.Program():
+		p.startups.named(tid, p.servingStamp(), time.Now())
+		id.owner = brokerProcess
 	case isBroker:
 		id.owner = brokerProcess
-	case rules != nil && rules.Program() != "" && linux.ThreadName(process.pid) == rules.Program():
-		id.isNewBroker = !isOlder
 	case rules != nil && rules.ServesClients(name):
 	case isOlder && p.startups.wroteUnnoticed(process):
 	default:

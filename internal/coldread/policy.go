@@ -221,9 +221,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 // After an error that is not final, do may be called again with a new deadline. A send that gets EAGAIN
 // has no time for a request, which is left to the lookup of the client's retry.
 func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) error) error {
-	openedBy := r.Segment.openedBy.Load()
 	r.Segment = new(Segment) // omits the remembered failure, which do is meant to repair
-	r.Segment.openedBy.Store(openedBy)
 
 	read := &coldRead{Request: r, p: p, origin: originOf(ctx), get: do}
 	read.fetchFailed.Store(true) // the cache does not see whether the store responds to do

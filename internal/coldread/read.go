@@ -59,15 +59,11 @@ func (r *coldRead) classify() {
 	backfill := r.Backfill
 	r.Object.Cold = func() bool { return p.readsOnce(tid) || (backfill != nil && backfill()) }
 
-	rules := p.opt.Rules()
-	if p.AnyStarting() && rules != nil && rules.ReadsBeforeOpens() {
-		p.startups.endIfConsuming(tid, r.Segment, time.Now())
-	}
-
 	r.facts.queued = r.origin.Queued
 	name := r.observe()
 	r.facts.step = r.findStep(name)
 	r.plan = decide(r.facts)
+	r.Object.ReadsAll = r.facts.startup == certain && r.facts.rules.ReadsAllAtStartup()
 }
 
 // observe updates the facts about the settings and the reading thread, and returns the thread's name.
@@ -90,7 +86,7 @@ func (r *coldRead) observe() (name string) {
 	f.neverRetries = layout.GivesUp(name)
 	f.owner = id.owner
 	f.brokerRuns = id.brokerRuns
-	f.startup = p.startupNeeds(r.Segment, r.origin.Thread, id)
+	f.startup = p.startupNeeds(r.origin.Thread, id)
 	return name
 }
 

@@ -3,7 +3,9 @@ package coldread
 import (
 	"cmp"
 	"errors"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -16,20 +18,15 @@ import (
 // truncate the log, and so does a file that it cannot create. Its reads therefore wait for the
 // store for as long as the startup lasts, regardless of the settings.
 //
-// A startup begins when a process opens a segment for writing that it has not created. It ends when
+// A startup begins when a process opens a segment for writing that it has not created. Iggy may read
+// first, so it also begins when a process with the broker's name reads evicted data. A startup ends when
 // one of the following happens:
 //
 //   - The process writes to a segment.
 //   - The broker signals that it is serving ([layout.Broker.ServingFile]), which an idle broker
 //     also does.
-//   - The process reads a segment that it has opened, and has opened no other segment for
-//     openIdleTime. This applies to a broker whose startup reads each segment only before opening
-//     it.
 //   - The process has made no progress for stallTimeout. It has opened no segment or index and read
-//     no evicted data, and no read is waiting that is certainly part of the startup. If the broker
-//     has a serving file, every read is certainly part of the startup. If the broker reads segments
-//     before it opens them, the reads of segments that it has not yet opened are. Any other read
-//     may be a consumer's.
+//     no evicted data, and no read is waiting.
 //
 // Kafka first opens, recovers and writes the cluster metadata. It loads its other partitions once
 // it knows them, which may be much later. Neither a write of the metadata nor that delay ends the
@@ -81,6 +78,20 @@ func (p *Policy) Startups() []status.BrokerStart {
 	return all
 }
 
+// StartupRate returns the bytes of evicted data per second of the last startup that has read enough to tell, or 0.
+func (p *Policy) StartupRate() int64 { return p.current().rate.Load() }
+
+// StartupThreads returns the number of different names with a prefix among the threads of the starting brokers.
+func (p *Policy) StartupThreads(prefix string) int {
+	names := map[string]bool{}
+	for _, startup := range p.Startups() {
+		for _, tid := range threadsOf(uint32(startup.PID), func(name string) bool { return strings.HasPrefix(name, prefix) }) {
+			names[linux.ThreadName(tid)] = true
+		}
+	}
+	return len(names)
+}
+
 // Admit reports whether a thread's process may continue its startup. It calls decide once for each
 // process, with its PID. inherited is set if the startup began before this policy was created. For
 // a process that has exited, Admit returns true without a decision.
@@ -93,6 +104,8 @@ type fileStamp struct {
 	known bool
 	inode uint64 // 0 if the file does not exist
 	mtime unix.Timespec
+	// serves is set if the file exists although the broker removes it before it loads any partition.
+	serves bool
 }
 
 // servingStamp returns the current stamp of the serving file. It returns the zero value if the
@@ -109,7 +122,7 @@ func (p *Policy) servingStamp() fileStamp {
 	case err != nil:
 		return fileStamp{}
 	}
-	return fileStamp{true, st.Ino, st.Mtim}
+	return fileStamp{known: true, inode: st.Ino, mtime: st.Mtim, serves: path.Dir(rules.ServingFile()) == rules.WipedDir()}
 }
 
 // current ends the startups of brokers that are serving by now, and returns p.startups. It costs
@@ -136,28 +149,18 @@ const (
 	certain
 )
 
-// startupNeeds returns whether a broker's startup depends on a thread's read of the segment.
-func (p *Policy) startupNeeds(s *Segment, tid uint32, id identity) certainty {
+// startupNeeds returns whether a broker's startup depends on a thread's read.
+func (p *Policy) startupNeeds(tid uint32, id identity) certainty {
 	rules := p.opt.Rules()
-	now := time.Now()
-	starting := p.startups.isStarting(tid, now)
-
-	if rules != nil && rules.ReadsBeforeOpens() {
-		isBroker := id.owner == brokerProcess
-		switch {
-		case id.isNewBroker, isBroker && !p.startups.hasOpened(tid, s, now):
-			return certain
-		case starting, !isBroker: // a broker may read its first segment before it opens any
-			return possible
-		}
-		return excluded
-	}
+	starting := p.startups.isStarting(tid, time.Now())
 
 	switch {
-	case !starting:
-		return excluded
-	case rules != nil && rules.ServingFile() != "":
+	case starting && rules != nil && rules.ServingFile() != "":
 		return certain
+	case starting:
+		return possible
+	case rules != nil && rules.ReadsAllAtStartup() && id.owner != brokerProcess: // its program may have been renamed
+		return possible
 	}
-	return possible
+	return excluded
 }

@@ -1,6 +1,7 @@
 package coldread
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -114,9 +115,8 @@ func TestStartupAfterHoursWithTheMetadata(t *testing.T) {
 }
 
 // TestStartupReadsMustNotFail checks which reads keep waiting after their timeout. If the broker
-// has no serving file, a read may be a consumer's, and continues only with a slot. Iggy reads each
-// segment, including the first, before it opens the segment for writing, so such reads belong to
-// the startup.
+// has no serving file, a read may be a consumer's, and continues only with a slot. A renamed Iggy may
+// read before it opens any segment for writing.
 func TestStartupReadsMustNotFail(t *testing.T) {
 	var opened, other Segment
 	for _, tc := range []struct {
@@ -134,7 +134,7 @@ func TestStartupReadsMustNotFail(t *testing.T) {
 		{layout.Iggy, false, &opened, true, true},
 		{layout.Iggy, false, &opened, false, false},
 		{layout.Iggy, true, &opened, true, true},
-		{layout.Iggy, true, &opened, false, false},
+		{layout.Iggy, true, &opened, false, true},
 		{layout.Iggy, true, &other, false, true},
 	} {
 		p := newPolicy(t, tc.kind, nil)
@@ -150,10 +150,9 @@ func TestStartupReadsMustNotFail(t *testing.T) {
 		if p.mustNotFail(tc.of, uint32(os.Getppid()), true) && tc.kind == layout.Kafka {
 			t.Errorf("%s: another process waits for the start", tc.kind)
 		}
-		neverOpened := tc.kind == layout.Iggy && tc.of == &other // keeps waiting even after the startup
 		p.Wrote(self())
-		if p.mustNotFail(tc.of, self(), true) != neverOpened {
-			t.Errorf("%s: it waits after its start: %v", tc.kind, !neverOpened)
+		if p.mustNotFail(tc.of, self(), true) {
+			t.Errorf("%s: it waits after its start", tc.kind)
 		}
 	}
 }
@@ -190,29 +189,16 @@ func TestStartupEndsWhenItsBrokerServes(t *testing.T) {
 	}
 }
 
-// TestStartupEndsWithAConsumersRead covers an idle Iggy that has only its streams directory on the
-// mount, and therefore no serving file. Its startup ends when it reads a segment that it opened
-// long ago. Reads while it is still opening segments do not count.
-func TestStartupEndsWithAConsumersRead(t *testing.T) {
-	s, now := newStartups(nil), time.Now()
-	var opened, other Segment
-	s.open(Opening{Segment: &opened}, now)
-	for _, read := range []struct {
-		of       *Segment
-		after    time.Duration
-		starting bool
-	}{{&opened, openIdleTime, true}, {&other, 2 * openIdleTime, true}, {&opened, 2 * openIdleTime, false}} {
-		s.endIfConsuming(self(), read.of, now.Add(read.after))
-		if got := s.isStarting(self(), now.Add(read.after)); got != read.starting {
-			t.Errorf("%+v: it starts: %v", read, got)
-		}
-	}
-}
-
 // TestNewBrokerIsKnownByItsName checks that a server's first reads, before it has opened anything,
-// wait without a slot. The reads of other programs, and of a server from before a takeover, do not.
+// wait without a slot. The reads of other programs, and of a server that serves, do not.
 func TestNewBrokerIsKnownByItsName(t *testing.T) {
-	p := newPolicy(t, layout.Iggy, nil)
+	root, err := os.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	inRoot := func(o *Options) { o.Root = int(root.Fd()) }
+	p := newPolicy(t, layout.Iggy, inRoot)
 	var s Segment
 	if p.mustNotFail(&s, self(), false) {
 		t.Error("another program's read waits without a slot")
@@ -228,9 +214,18 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	if !p.mustNotFail(&s, self(), false) {
 		t.Error("the server's first read fails")
 	}
-	p.created++
-	if p.mustNotFail(&s, self(), false) {
-		t.Error("a server that may serve already is taken for one that starts")
+	creator := newPolicy(t, layout.Iggy, inRoot)
+	creator.Opened(self(), Opening{Segment: new(Segment), Created: true})
+	if !creator.mustNotFail(&s, self(), false) {
+		t.Error("the first read of a server that has created a segment fails")
+	}
+
+	serving := filepath.Join(root.Name(), p.opt.Rules().ServingFile())
+	if err := errors.Join(os.Mkdir(filepath.Dir(serving), 0o755), os.WriteFile(serving, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if p.mustNotFail(&s, self(), true) || newPolicy(t, layout.Iggy, inRoot).mustNotFail(&s, self(), true) {
+		t.Error("a server that serves is taken for one that starts")
 	}
 }
 

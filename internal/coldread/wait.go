@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,11 +152,19 @@ func (r *coldRead) mustYield(now time.Time) error {
 		}
 	case guardRing:
 		isSlow := now.Sub(r.began) >= slowResponse
-		if isSlow && r.p.workers.mustYield(r.ring, r.p.maxBlocked(), now) {
+		if isSlow && r.p.workers.mustYield(r.ring, r.maxWorkers(), now) {
 			return errNoWorker
 		}
 	}
 	return nil
+}
+
+// maxWorkers returns how many workers of its ring may wait. A low setting does not fail a startup.
+func (r *coldRead) maxWorkers() int {
+	if r.plan.reader == essentialReader {
+		return max(r.p.maxBlocked(), r.p.opt.Rules().MaxBlocked(runtime.NumCPU()))
+	}
+	return r.p.maxBlocked()
 }
 
 // fetch calls get until it succeeds, fails for good, or ctx is done. It repeats the call after a store

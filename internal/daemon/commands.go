@@ -145,8 +145,8 @@ func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, pro
 	})
 	result := evictResult(r)
 	// A command that has achieved nothing but a failure does not wait for the store again.
-	hasEvicted := r.Evicted.Segments > 0 || (r.EvictedBefore.Segments > 0 && r.Cause == nil)
-	if err == nil && hasEvicted {
+	isStored := r.EvictedBefore.Segments+r.UploadedBefore.Segments+r.Uploaded.Segments+r.Shared.Segments > 0
+	if err == nil && (r.Evicted.Segments > 0 || (isStored && r.Cause == nil)) {
 		ctx, cancel := context.WithTimeout(ctx, evictManifestTimeout)
 		defer cancel()
 		result.ManifestsPending = !c.manifests.Flush(ctx)

@@ -284,14 +284,14 @@ func testCrashSwitchCopy(t *testing.T) {
 func TestSwitchKeepsStartFile(t *testing.T) { bubble(t, testSwitchKeepsStartFile) }
 
 func testSwitchKeepsStartFile(t *testing.T) {
-	all := replicas(t, 2, 1)
+	all := replicas(t, 2, 3)
 	for _, w := range all {
-		w.claimsExpire = true
-		iggyRemote(w)
+		sharing(w)
+		remoteInTransaction(w)
 		w.store.Archive(w.logObjects()[0], true)
 	}
 	w := all[0]
-	s := w.segment(iggyPartition, 0)
+	s := w.segment("t-0", 0)
 	for _, key := range w.logObjects() {
 		w.store.Archive(key, false)
 	}

@@ -132,18 +132,19 @@ func TestRewriteWithTheSameBytesIsNoDamage(t *testing.T) {
 	})
 }
 
-// TestStartFileHasTheObjectsBytes flips a bit that no stamp reveals, in a range that Iggy reads at startup.
+// TestStartFileHasTheObjectsBytes flips a bit that no stamp reveals, in a range that Kafka reads at startup.
 func TestStartFileHasTheObjectsBytes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newWorld(t, 3)
 		withCache(w)
-		iggyUploaded(w)
+		w.reopen()
+		uploadedInTransaction(w)
 		rotten := slices.Clone(w.logs[0])
-		rotten[len(rotten)-9] ^= 1
-		w.write(iggyPartition+"/"+name(0), rotten)
+		rotten[30] ^= 1
+		w.write("t-0/"+name(0), rotten)
 
-		w.wantRefused(evictIggy(w), status.ReasonChanged)
-		w.do(evictIggy(w)) // a repair
+		w.wantRefused(w.evict("t-0", 0), status.ReasonChanged)
+		w.do(w.evict("t-0", 0)) // a repair
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.do(w.readsAtStartup())
 	})

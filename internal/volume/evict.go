@@ -179,6 +179,9 @@ func (e *eviction) checkPreconditions() error {
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return linux.PathError("stat", e.name, err)
 	}
+	if st.Nlink > 1 && e.table.linkedByWAL(newLink(e.p.dir, e.name)) {
+		return refuse(status.ReasonInWAL)
+	}
 	if st.Nlink > 1 {
 		return refuse(status.ReasonLinked)
 	}

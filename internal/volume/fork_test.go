@@ -139,13 +139,13 @@ func testForkWithoutApart(t *testing.T) {
 func TestForkKeepsStartFile(t *testing.T) { bubble(t, testForkKeepsStartFile) }
 
 func testForkKeepsStartFile(t *testing.T) {
-	w := replicas(t, 1, 1)[0]
+	w := replicas(t, 1, 3)[0]
 	w.claimsExpire = true
-	iggyRemote(w)
-	before := w.segment(iggyPartition, 0).Record
+	remoteInTransaction(w)
+	before := w.segment("t-0", 0).Record
 	w.mountAt("", "staging")
 	w.do(forkAndRenew(w))
-	if w.segment(iggyPartition, 0).Record.Incarnation == before.Incarnation {
+	if w.segment("t-0", 0).Record.Incarnation == before.Incarnation {
 		t.Fatal("the segment has the original's incarnation")
 	}
 	cached(w, t.TempDir(), nil)

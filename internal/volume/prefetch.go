@@ -48,14 +48,17 @@ func (r *remoteObject) currentPartition() *Partition {
 	return r.f.table.partitionByDir(r.segment.Sidecars.Dir)
 }
 
-// nextObject returns the object of the following segment. It returns false if that segment is not
-// remote, or if its lock is held exclusively.
+// nextObject returns the object of the following segment. If that segment is not remote, or if its lock is
+// held exclusively, only a starting Iggy has a next object.
 func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
-	files := r.currentPartition().filesAfter(r.segment.Marker.Start, 1)
-	if len(files) == 0 {
-		return chunkcache.Object{}, false
+	var next remoteObject
+	ok := false
+	if files := r.currentPartition().filesAfter(r.segment.Marker.Start, 1); len(files) > 0 {
+		next, ok = files[0].tryRemoteObject()
 	}
-	next, ok := files[0].tryRemoteObject()
+	if !ok {
+		next, ok = r.f.table.nextAtIggyStartup(r.currentPartition())
+	}
 	if !ok {
 		return chunkcache.Object{}, false
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/objstore"
-	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -29,7 +28,7 @@ func (e *eviction) writeStartFile(ctx context.Context) (pending []byte, err erro
 	broker := e.table.Broker()
 	name, ok := backing.StartName(e.name)
 	rec, uploaded := f.Record()
-	if !ok || !uploaded || (!broker.HasBootRanges() && broker.Kind() != layout.Kafka) {
+	if !ok || !uploaded || broker.Kind() != layout.Kafka {
 		return nil, nil
 	}
 	dir, err := e.disk.OpenDir(e.p.dir)
@@ -37,13 +36,8 @@ func (e *eviction) writeStartFile(ctx context.Context) (pending []byte, err erro
 		return nil, err
 	}
 	defer unix.Close(dir)
-	var offsets []uint64
-	if !broker.HasBootRanges() {
-		offsets = e.startFiles.OpenTransactions(dir, e.p.Name(), e.p.unsettledStarts(e.bounds)).LookupsIn(rec)
-		if len(offsets) == 0 {
-			return nil, nil
-		}
-	} else if reader.HasStartFile(dir, name, rec) {
+	offsets := e.startFiles.OpenTransactions(dir, e.p.Name(), e.p.unsettledStarts(e.bounds)).LookupsIn(rec)
+	if len(offsets) == 0 {
 		return nil, nil
 	}
 	content, err := e.buildStartFile(ctx, dir, rec, offsets)

@@ -19,78 +19,30 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment"
-	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/testutil/tiertest"
 	"github.com/tierfs/tierfs/metrics/status"
 )
 
-const iggyPartition = "streams/0/topics/0/partitions/0"
-
-// becomeIggy turns the world into that of an Iggy server, with one partition of three segments.
-func becomeIggy(w *world) {
-	w.close()
-	for _, name := range w.listBacking(".") {
-		w.do(os.RemoveAll(filepath.Join(w.path, name)))
-	}
-	w.do(os.MkdirAll(filepath.Join(w.path, iggyPartition, "offsets"), 0o755))
-	w.mkdir("metadata")
-	w.starts, w.logs = nil, map[uint64][]byte{}
-	next := uint64(0)
-	for range 3 {
-		log, index, end := segmenttest.Iggy(next, 12, 5, 9000)
-		w.starts, w.logs[next] = append(w.starts, next), log
-		w.write(iggyPartition+"/"+name(next), log)
-		w.write(iggyPartition+"/"+segment.FormatBaseOffset(next)+".index", index)
-		next = end
-	}
-	w.open()
+// uploadedInTransaction uploads the first segment, in which a transaction has begun that is still open.
+func uploadedInTransaction(w *world) {
+	w.setSnapshot(len(w.starts)-1, 0)
+	w.do(w.upload("t-0", 0))
 }
 
-func iggyUploaded(w *world) {
-	becomeIggy(w)
-	w.do(w.upload(iggyPartition, 0))
+func remoteInTransaction(w *world) {
+	uploadedInTransaction(w)
+	w.do(w.evict("t-0", 0))
 }
-
-func iggyRemote(w *world) {
-	iggyUploaded(w)
-	w.do(evictIggy(w))
-}
-
-func evictIggy(w *world) error { return w.evict(iggyPartition, 0) }
 
 // startFiles lists the start files of the partition.
 func (w *world) startFiles() []string {
-	return slices.DeleteFunc(w.listBacking(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, backing.StartPrefix) })
+	return slices.DeleteFunc(w.listBacking("t-0"), func(name string) bool { return !strings.HasPrefix(name, backing.StartPrefix) })
 }
 
-// readsAtStartup reads the ranges of the evicted segment that Iggy reads at startup, and returns the
-// first error.
-func (w *world) readsAtStartup() error {
-	w.t.Helper()
-	e, err := w.v.Namespace.Lookup(w.dir(iggyPartition), name(0))
-	w.do(err)
-	defer e.File.Release()
-	index, err := os.ReadFile(filepath.Join(w.path, iggyPartition, segment.FormatBaseOffset(0)+".index"))
-	w.do(err)
-	log := w.logs[0]
-	ranges, err := w.v.Table.Broker().BootRanges(index, bytes.NewReader(log), int64(len(log)))
-	w.do(err)
-	for _, r := range ranges {
-		src := e.File.ReadLocation()
-		got := make([]byte, r.Length)
-		n, err := src.ReadAt(w.t.Context(), got, r.Offset)
-		src.Release()
-		if err != nil && int64(n) < r.Length {
-			return err
-		}
-		if !bytes.Equal(got, log[r.Offset:r.Offset+r.Length]) {
-			w.t.Fatalf("wrong bytes at %d", r.Offset)
-		}
-	}
-	return nil
-}
+// readsAtStartup reads the header that Kafka looks up for the open transaction.
+func (w *world) readsAtStartup() error { return w.readAt(0, 0, 61) }
 
 // withCache gives the volume a chunk cache, and a short timeout for an unreachable store.
 func withCache(w *world) {
@@ -104,15 +56,16 @@ func withCache(w *world) {
 	}
 }
 
-// TestStartupNeedsNoStore checks that the ranges of an evicted segment that Iggy reads at startup
+// TestStartupNeedsNoStore checks that the ranges of an evicted segment that Kafka reads at startup
 // are served from the disk, also after a restart. A start file that is damaged or belongs to
 // another upload is not used.
 func TestStartupNeedsNoStore(t *testing.T) { bubble(t, testStartupNeedsNoStore) }
 
 func testStartupNeedsNoStore(t *testing.T) {
-	w := newWorld(t, 0)
+	w := newWorld(t, 3)
 	withCache(w)
-	iggyRemote(w)
+	w.reopen()
+	remoteInTransaction(w)
 	w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 	for _, when := range []string{"after the eviction", "after a restart"} {
 		if err := w.readsAtStartup(); err != nil {
@@ -120,10 +73,10 @@ func testStartupNeedsNoStore(t *testing.T) {
 		}
 		w.reopen()
 	}
-	file := filepath.Join(w.path, iggyPartition, w.startFiles()[0])
+	file := filepath.Join(w.path, "t-0", w.startFiles()[0])
 	whole, err := os.ReadFile(file)
 	w.do(err)
-	for at, what := range map[int]string{len(whole) - 1: "a damaged copy", 32: "one of another upload", 60: "a damaged table"} {
+	for at, what := range map[int]string{bytes.Index(whole, w.logs[0][:61]): "a damaged copy", 32: "one of another upload", 60: "a damaged table"} {
 		w.reopen()
 		wrong := bytes.Clone(whole)
 		wrong[at]++
@@ -134,27 +87,27 @@ func testStartupNeedsNoStore(t *testing.T) {
 	}
 }
 
-// TestCrashOfAnIggyEviction checks that the segment is intact after a kill at any step of an
+// TestCrashWithAStartFile checks that the segment is intact after a kill at any step of an
 // eviction. After the next mount, the segment has a start file exactly if it is evicted.
-func TestCrashOfAnIggyEviction(t *testing.T) {
+func TestCrashWithAStartFile(t *testing.T) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 0)
-		iggyUploaded(w)
+		w := newWorld(t, 3)
+		uploadedInTransaction(w)
 		w.step = func(s string) { steps = append(steps, s) }
-		w.do(evictIggy(w))
+		w.do(w.evict("t-0", 0))
 	})
 	if !slices.Contains(steps, "evict:start") {
 		t.Fatal("no start file is written")
 	}
 	for i := range steps {
 		runInBubble(t, fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) {
-			w := newWorld(t, 0)
-			iggyUploaded(w)
-			w.crashAt(i, func() { _ = evictIggy(w) })
+			w := newWorld(t, 3)
+			uploadedInTransaction(w)
+			w.crashAt(i, func() { _ = w.evict("t-0", 0) })
 			w.reopen()
-			w.wantContent(w.dir(iggyPartition), name(0), w.logs[0])
-			if remote, has := w.segment(iggyPartition, 0).State == Remote, len(w.startFiles()) == 1; remote != has {
+			w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+			if remote, has := w.segment("t-0", 0).State == Remote, len(w.startFiles()) == 1; remote != has {
 				t.Errorf("remote: %v, start file: %v", remote, has)
 			}
 		})
@@ -166,20 +119,20 @@ func TestCrashOfAnIggyEviction(t *testing.T) {
 func TestStartFileGoesWithItsSegment(t *testing.T) { bubble(t, testStartFileGoesWithItsSegment) }
 
 func testStartFileGoesWithItsSegment(t *testing.T) {
-	w := newWorld(t, 0)
-	iggyRemote(w)
+	w := newWorld(t, 3)
+	remoteInTransaction(w)
 	if got := w.startFiles(); len(got) != 1 {
 		t.Fatal(got)
 	}
-	d := w.dir(iggyPartition)
+	d := w.dir("t-0")
 	if _, err := w.v.Namespace.Lookup(d, w.startFiles()[0]); !isNotExist(err) {
 		t.Errorf("it is seen through the mount: %v", err)
 	}
-	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment(iggyPartition, 0).File))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File))
 	if got := w.startFiles(); len(got) != 0 {
 		t.Errorf("after the segment came back: %v", got)
 	}
-	w.do(evictIggy(w))
+	w.do(w.evict("t-0", 0))
 	w.do(w.v.Namespace.Unlink(d, name(0)))
 	if got := w.startFiles(); len(got) != 0 {
 		t.Errorf("after the segment was deleted: %v", got)
@@ -187,29 +140,33 @@ func testStartFileGoesWithItsSegment(t *testing.T) {
 }
 
 // TestWithoutAnIndexNothingIsEvicted checks that a segment stays local if its start file would not
-// be enough for Iggy's startup.
+// be enough for Kafka's startup.
 func TestWithoutAnIndexNothingIsEvicted(t *testing.T) { bubble(t, testWithoutAnIndexNothingIsEvicted) }
 
 func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
-	w := newWorld(t, 0)
-	iggyUploaded(w)
-	index := filepath.Join(w.path, iggyPartition, segment.FormatBaseOffset(0)+".index")
+	w := newWorld(t, 3)
+	uploadedInTransaction(w)
+	index := filepath.Join(w.path, "t-0", segment.FormatBaseOffset(0)+".index")
 	whole, err := os.ReadFile(index)
 	w.do(err)
 	w.do(os.Remove(index))
-	w.wantRefused(evictIggy(w), status.ReasonStartFile)
+	w.wantRefused(w.evict("t-0", 0), status.ReasonStartFile)
 	w.do(os.WriteFile(index, whole, 0o644))
-	w.do(evictIggy(w))
+	w.do(w.evict("t-0", 0))
 }
 
 // TestStartFileOnAFullDisk checks that a lack of space for the start file does not block an
 // eviction. The file is written after the eviction has freed space.
 func TestStartFileOnAFullDisk(t *testing.T) {
-	w := &fullWorld{world: newRealTimeWorld(t, 0, needsUnmount)}
+	w := &fullWorld{world: newRealTimeWorld(t, 3, needsUnmount)}
 	w.close()
-	w.path = tiertest.SmallDisk(t, 5)
+	small := tiertest.SmallDisk(t, 5)
+	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
+	w.do(os.CopyFS(small, os.DirFS(w.path)))
+	w.path = small
+	w.open()
 	t.Cleanup(w.close) // before the disk is unmounted
-	iggyUploaded(w.world)
+	uploadedInTransaction(w.world)
 	w.fillDisk()
 	tries := 0
 	w.step = func(step string) {
@@ -222,21 +179,21 @@ func TestStartFileOnAFullDisk(t *testing.T) {
 			}
 		}
 	}
-	w.do(evictIggy(w.world))
+	w.do(w.evict("t-0", 0))
 	if got := w.startFiles(); tries != 2 || len(got) != 1 {
 		t.Errorf("after %d tries: %v", tries, got)
 	}
 }
 
-// TestStartFileFollowsARename guards that a segment which Iggy moves into a fenced directory and an
-// operator moves back still has its start file, also after a crash at any step of the rename.
+// TestStartFileFollowsARename guards that a segment which an operator moves into another directory and
+// back still has its start file, also after a crash at any step of the rename.
 func TestStartFileFollowsARename(t *testing.T) {
-	const fenced = iggyPartition + ".fenced.0"
+	const aside = "aside"
 	prepare := func(t *testing.T) *world {
-		w := newWorld(t, 0)
+		w := newWorld(t, 3)
 		withCache(w)
-		iggyRemote(w)
-		w.mkdir(fenced)
+		remoteInTransaction(w)
+		w.mkdir(aside)
 		return w
 	}
 	move := func(w *world, from, to string) error {
@@ -246,7 +203,7 @@ func TestStartFileFollowsARename(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := prepare(t)
 		w.step = func(string) { steps++ }
-		w.do(move(w, iggyPartition, fenced))
+		w.do(move(w, "t-0", aside))
 		if got := w.startFiles(); len(got) != 0 {
 			t.Errorf("left behind: %v", got)
 		}
@@ -254,9 +211,9 @@ func TestStartFileFollowsARename(t *testing.T) {
 	for i := range steps {
 		runInBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			w := prepare(t)
-			w.crashAt(i, func() { _ = move(w, iggyPartition, fenced) })
+			w.crashAt(i, func() { _ = move(w, "t-0", aside) })
 			w.reopen()
-			if err := move(w, fenced, iggyPartition); !isNotExist(err) {
+			if err := move(w, aside, "t-0"); !isNotExist(err) {
 				w.do(err)
 			}
 			w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/metrics/alert"
@@ -48,8 +49,8 @@ func (t *Table) addSegment(f *File, d Dir, start uint64) {
 	p.forgetHole(start)
 }
 
-// disqualifyByName records that a partition is compacted, if only the log cleaner creates a file of
-// this name.
+// disqualifyByName records that a partition is not tiered, if a file of this name shows that the broker
+// compacts it or tiers it itself.
 func (t *Table) disqualifyByName(d Dir, name string) {
 	rules := t.Broker()
 	if rules == nil {
@@ -62,8 +63,11 @@ func (t *Table) disqualifyByName(d Dir, name string) {
 	path, err := t.disk.PathOf(d.FD)
 	if err == nil {
 		p := t.ensurePartition(d, path)
-		t.compaction.noteCleanerFile(p, name)
-		err = errors.Join(p.disqualify(why), t.compaction.recordPass(p))
+		if why == layout.Compaction {
+			t.compaction.noteCleanerFile(p, name)
+			err = t.compaction.recordPass(p)
+		}
+		err = errors.Join(p.disqualify(why), err)
 	}
 	if err != nil {
 		t.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", why, "err", err, alert.Event())

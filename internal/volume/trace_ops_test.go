@@ -46,7 +46,7 @@ func tracedUploads() []tracedOperation {
 			return nil
 		}},
 		{name: "evict", prepare: uploaded, run: evictFirst},
-		{name: "evict of Iggy", prepare: iggyUploaded, run: evictIggy},
+		{name: "evict with a start file", prepare: uploadedInTransaction, run: func(w *world) error { return w.evict("t-0", 0) }},
 		{name: "evict open", prepare: uploadedAndOpen, run: evictFirst},
 		{name: "evict what was found", prepare: both(uploaded, (*world).reopen), run: evictFirst},
 		{name: "mount", prepare: func(w *world) { w.do(unmountCleanly(w)) }, run: noteMount},

@@ -80,11 +80,11 @@ func TestLinkedIggyOffsetsAreNotCopied(t *testing.T) {
 
 func TestFIFOAsStartFile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newWorld(t, 3)
 		withCache(w)
-		iggyRemote(w)
+		remoteInTransaction(w)
 		w.reopen()
-		path := filepath.Join(w.path, iggyPartition, w.startFiles()[0])
+		path := filepath.Join(w.path, "t-0", w.startFiles()[0])
 		w.do(os.Remove(path))
 		w.do(unix.Mkfifo(path, 0o644))
 		w.do(w.readsAtStartup())
@@ -123,12 +123,12 @@ func TestPrivateFilesAreNotCopied(t *testing.T) {
 }
 
 func TestPrivateIggyFilesAreNotCopied(t *testing.T) {
-	for _, private := range []string{"metadata", "metadata/journal.wal", iggyPartition + "/purge.gen"} {
+	for _, private := range []string{"metadata", "metadata/journal.wal", iggyPartition + "/00000000000000000007.anchor"} {
 		runInBubble(t, private, func(t *testing.T) {
 			w := newWorld(t, 1)
 			becomeIggy(w)
 			w.write("metadata/journal.wal", nil)
-			w.write(iggyPartition+"/purge.gen", nil)
+			w.write(iggyPartition+"/00000000000000000007.anchor", nil)
 			w.changeAll(chownToBroker)
 			w.makePrivate(private)
 

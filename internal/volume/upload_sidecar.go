@@ -47,7 +47,7 @@ func (tr *Transfers) statSidecar(dir int, stem, suffix string) (f sidecarStat, e
 	if err != nil {
 		return f, false, err
 	}
-	if dirty {
+	if dirty && !tr.table.isIdleIggyIndex(&st) {
 		return f, false, refuse(status.ReasonSidecar)
 	}
 	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil

@@ -52,7 +52,7 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
-	if p.InWAL(s) {
+	if p.AwaitsCommit(s) {
 		return nil, refuse(status.ReasonInWAL)
 	}
 	u.broker = tr.table.Broker()

@@ -36,8 +36,7 @@ func (m mount) failedRead() (result, retry string) {
 // namedFenced is how many directories partitionFenced names.
 const namedFenced = 3
 
-// partitionFenced finds the partitions that Iggy has fenced because it could not read them
-// completely.
+// partitionFenced finds the segments that Iggy or a restore has moved out of their partitions.
 func partitionFenced(m mount) finding {
 	if len(m.Fenced) == 0 {
 		return finding{}
@@ -52,8 +51,8 @@ func partitionFenced(m mount) finding {
 		where += fmt.Sprintf(" and %d more", len(m.Fenced)-namedFenced)
 	}
 	return finding{
-		problem: fmt.Sprintf("the broker has fenced %s (%s) and started an empty log in place of each: the old messages are not served", count(int64(len(m.Fenced)), "partition", "partitions"), where),
-		fix:     m.command("check") + " prints the commands that move the segments back",
+		problem: fmt.Sprintf("the segments of %s are set aside (%s), and the broker does not serve them", count(int64(len(m.Fenced)), "partition", "partitions"), where),
+		fix:     m.command("check") + " says when to delete them, and prints the command that moves them back",
 	}
 }
 

@@ -149,6 +149,7 @@ var whyKept = map[string]string{
 	string(layout.Future):        "are being moved between log directories",
 	status.ReasonDirtyPages:      "may have dirty pages that the kernel has not written back yet",
 	string(layout.Deleted):       "are about to be deleted by the broker",
+	status.ReasonInWAL:           "wait for a checkpoint of Iggy's write-ahead log",
 	status.ReasonLinked:          "have more than one hard link",
 	status.ReasonLost:            "have lost their objects and will be uploaded again",
 	status.ReasonChanged:         "have changed since their upload and will be uploaded again",

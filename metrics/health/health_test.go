@@ -187,8 +187,8 @@ func TestActiveSegmentsFillTheDisk(t *testing.T) {
 // stays short if there are many.
 func TestFencedPartitionsAreNamed(t *testing.T) {
 	for want, dirs := range map[string][]string{
-		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
-		"/var/lib/kafka/2.fenced.0 and 2 more)":          {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
+		"1 partition are set aside (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
+		"/var/lib/kafka/2.fenced.0 and 2 more)":                 {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
 	} {
 		s := healthyStatus()
 		s.Fenced = dirs

@@ -38,7 +38,7 @@ const (
 	ReasonDirtyPages = "the kernel may hold unwritten pages of it"
 	// ReasonHangs means that an upload has neither failed nor transferred bytes lately.
 	ReasonHangs = "the store does not accept its upload"
-	// ReasonInWAL means that a segment waits for a checkpoint of Iggy's write-ahead log.
+	// ReasonInWAL means that a segment waits for Iggy: its upload for the commit, or its eviction for a checkpoint.
 	ReasonInWAL = "in the write-ahead log"
 	// ReasonKey is why no segment is uploaded or evicted while the volume lacks its encryption key.
 	ReasonKey = "the encryption key is missing or wrong"

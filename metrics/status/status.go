@@ -176,7 +176,9 @@ type Status struct {
 	BrokerLimits *BrokerLimits `json:"broker_limits,omitempty"`
 
 	BrokerStarts []BrokerStart `json:"broker_starts,omitempty"` // startups in progress
-	Topics       []Topic       `json:"topics,omitempty"`
+	// NextStartup is set for a broker that reads all evicted data when it starts.
+	NextStartup *StartupForecast `json:"next_startup,omitempty"`
+	Topics      []Topic          `json:"topics,omitempty"`
 }
 
 // Cost is an estimate based on the prices in the settings. A missing price counts as 0.

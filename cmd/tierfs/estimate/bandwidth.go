@@ -2,6 +2,7 @@ package estimate
 
 import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
 )
 
@@ -36,10 +37,12 @@ func countReplicas(dirs []*logDir) map[objectID]float64 {
 // describe needs the result of countReplicas.
 func (d *logDir) describe(replicas map[objectID]float64, o Options) Directory {
 	var ingest, uploads, merges float64
+	var evicted int64
 	for _, p := range d.partitions {
 		if p.err != nil {
 			continue
 		}
+		evicted += p.moveSize
 		ingest += p.growth.rate
 		if !p.uploaded || p.growth.rate == 0 {
 			continue
@@ -51,7 +54,12 @@ func (d *logDir) describe(replicas map[objectID]float64, o Options) Directory {
 			merges += p.growth.rate * float64(backup.MergeReads(p.tail(), o.BackupInterval)) / replicas[p.tailID()]
 		}
 	}
-	return Directory{Path: d.path, Layout: d.broker.Kind(), IngestRate: int64(ingest), ReadRate: int64(uploads + merges), MergeRate: int64(merges)}
+
+	described := Directory{Path: d.path, Layout: d.broker.Kind(), IngestRate: int64(ingest), ReadRate: int64(uploads + merges), MergeRate: int64(merges)}
+	if d.broker.ReadsAllAtStartup() {
+		described.Startup = status.ForecastStartup(evicted, 0, o.FetchBandwidth)
+	}
+	return described
 }
 
 func (d *logDir) isBackedUp(o Options) bool {

@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload/backup"
 )
 
@@ -59,6 +60,7 @@ type Options struct {
 	CacheSize        int64
 	CacheSizePercent int
 	DiskHighPercent  int
+	FetchBandwidth   int64 // in bytes per second; 0 is no limit
 	Now              time.Time
 	// Progress receives counts of segments. Calls do not overlap.
 	Progress func(done, total int64)
@@ -78,8 +80,8 @@ const (
 	Checkpoint Reason = "checkpoint" // above the recovery point or the high watermark
 	QuietTime  Reason = "quiet_time" // a generic file that was written recently
 	HardLinks  Reason = "hard_links" // evicting the segment would free no space
-	BadIndex   Reason = "bad_index"  // the broker would read the whole segment at startup
-	Abandoned  Reason = "abandoned"  // a deleted, stray or fenced partition
+	ByBroker   Reason = "tiered_by_the_broker"
+	Abandoned  Reason = "abandoned" // a deleted, stray or fenced partition
 )
 
 // Topic is the prediction for one topic. Bytes are allocated bytes, as du counts them.
@@ -145,6 +147,8 @@ type Directory struct {
 	IngestRate int64 `json:"ingest_bytes_per_second"`
 	ReadRate   int64 `json:"read_bytes_per_second"`
 	MergeRate  int64 `json:"merge_bytes_per_second,omitempty"`
+	// Startup is set for a broker that reads all evicted data when it starts.
+	Startup *status.StartupForecast `json:"startup,omitempty"`
 }
 
 // Report is the result of Run.

@@ -177,6 +177,8 @@ func (p *partition) whyNotTiered(rule retention.Rule) Reason {
 		return Internal
 	case p.excluded == layout.Compaction:
 		return Compacted
+	case p.excluded == layout.TieredByBroker:
+		return ByBroker
 	case p.excluded != "":
 		return Abandoned
 	case !rule.Tiered:
@@ -214,9 +216,7 @@ func (p *partition) decide(ctx context.Context, rule retention.Rule, now time.Ti
 		}
 		local -= s.size
 		blocked = cmp.Or(blocked, p.obstacle(s, now))
-		if err := p.account(s, blocked); err != nil {
-			return err
-		}
+		p.account(s, blocked)
 	}
 	return nil
 }
@@ -235,24 +235,12 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 }
 
 // account counts a sealed segment as moved, unless there is a reason why it stays.
-func (p *partition) account(s logSegment, stays Reason) error {
-	if stays == "" && p.root.broker.HasBootRanges() {
-		kept, usable, err := p.startupBytes(s)
-		if err != nil {
-			return err
-		}
-		if usable {
-			p.overhead += (kept/p.block + 1) * p.block
-		} else {
-			stays = BadIndex
-		}
-	}
+func (p *partition) account(s logSegment, stays Reason) {
 	if stays != "" {
 		p.stay[stays] += s.allocated
-		return nil
+		return
 	}
 	p.moveSegments++
 	p.moveSize += s.size
 	p.moveBytes += s.allocated
-	return nil
 }

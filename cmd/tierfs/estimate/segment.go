@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
@@ -125,23 +124,4 @@ func (p *partition) tailTimestamp(s logSegment) (stamp int64, err error) {
 		return 0, err
 	}
 	return stamp, nil
-}
-
-// startupBytes returns how much of an evicted segment tierfs keeps on disk for the broker's
-// startup. If usable is false, the index does not tell, and tierfs does not evict the segment.
-func (p *partition) startupBytes(s logSegment) (kept int64, usable bool, err error) {
-	index, err := readFile(p.file(s, p.root.broker.IndexSuffix()))
-	if err != nil {
-		return 0, false, ioError(err)
-	}
-	log, err := open(p.file(s, bucket.LogSuffix), 0)
-	if err != nil {
-		return 0, false, ioError(err)
-	}
-	defer log.Close()
-	ranges, err := p.root.broker.BootRanges(index, log, s.size)
-	for _, r := range ranges {
-		kept += r.Length
-	}
-	return kept, err == nil && kept <= backing.MaxStart, ioError(err)
 }

@@ -87,6 +87,7 @@ func optionsOf(c *config.Config) Options {
 		Reserve:   daemon.DirtyReserve,
 		CacheSize: int64(c.Cache.Size), CacheSizePercent: c.Cache.SizePercent,
 		DiskHighPercent: c.Retention.DiskHighPercent,
+		FetchBandwidth:  int64(c.Fetch.Bandwidth),
 		Now:             time.Now(),
 	}
 }

@@ -39,6 +39,9 @@ func Estimate(out io.Writer, r estimate.Result, c *config.Config) error {
 	fmt.Fprintln(w)
 	for _, d := range r.Directories {
 		fmt.Fprintf(w, "Log directory: %s (%s)\n", d.Path, d.Layout)
+		if d.Startup != nil {
+			fmt.Fprintf(w, "  At every startup, %s.\n", startupText(d.Startup))
+		}
 	}
 	fmt.Fprintln(w)
 	printEstimatedTopics(w, r.Topics, c)

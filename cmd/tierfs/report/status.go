@@ -96,6 +96,9 @@ func (t statusTable) traffic(s *status.Status) {
 		t.row("broker startup", "process %d, since %s: %s opened, %s of evicted data read", b.PID,
 			human.Time(b.Since), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
 	}
+	if f := s.NextStartup; f != nil && f.Bytes > 0 {
+		t.row("next startup", "%s", startupText(f))
+	}
 	t.kafka(s.Kafka)
 	t.seeding(s.Seeding)
 	t.row("deletions", "%d pending", s.Tombstones)
@@ -308,4 +311,14 @@ func (t statusTable) compression(s *status.Status) {
 	if c.Skipped > 0 {
 		t.row("not compressed", "%s since startup, last at %s: %s", human.Quantity(c.Skipped, "upload attempt"), human.Time(c.SkippedLast), c.SkippedWhy)
 	}
+}
+
+// startupText describes the downloads of a startup.
+func startupText(f *status.StartupForecast) string {
+	basis := "an assumed"
+	if f.Measured {
+		basis = "the last startup's"
+	}
+	return fmt.Sprintf("the server downloads %s before it serves, which takes about %s at %s %s/s",
+		human.Size(f.Bytes), duration(time.Duration(f.Seconds)*time.Second), basis, human.Size(f.Rate))
 }

@@ -1,11 +1,13 @@
 package iggyserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -18,18 +20,38 @@ type Config struct {
 	SegmentSize int64  // bytes; 0: 1 MiB
 	MessageSize int    // bytes; 0: 1000
 	User        uint32 // the server's user and group id; 0: those of the caller
-	// SaveEvery is the number of messages that the real server collects before it writes them; 0: it
-	// writes each batch. The simulator follows [Request.Flush] instead.
-	SaveEvery int
-	// Persisted is the durability of the same name: the server syncs each flush, and each file when
-	// it begins a new one.
+	// Persisted is the durability of the same name: the server syncs and flushes each batch.
 	Persisted bool
-	// ReadsAll makes a startup read every segment completely, as releases after 0.9 do without
-	// Persisted.
-	ReadsAll bool
-	// Idempotent makes each batch one of an idempotent producer, which protocols from 0.11.1 on record
-	// in the batch header.
+	// SaveEvery is the number of messages after which the server flushes without Persisted, unless they fill
+	// 1 MiB sooner; 0: each batch. The real server's default is 1024.
+	SaveEvery int
+	// Idempotent makes the simulator write each batch as one of an idempotent producer.
 	Idempotent bool
+
+	// These fields are for a real server.
+	Program      string            // its path; "": the value of TIERFS_TEST_IGGY_SERVER
+	Env          []string          // further settings
+	TopicOptions map[string]string // further options of each new topic
+	Cluster      Cluster           // nil for a single server
+	Replica      int               // the index of the server in Cluster
+}
+
+func (c Config) withDefaults() Config {
+	c.SegmentSize = cmp.Or(c.SegmentSize, 1<<20)
+	c.MessageSize = cmp.Or(c.MessageSize, 1000)
+	c.SaveEvery = max(c.SaveEvery, 1)
+	return c
+}
+
+// PartitionDir returns the directory of partition 0 of a topic.
+func (c Config) PartitionDir(topic int) string {
+	return filepath.Join(c.Dir, "streams/0/topics", strconv.Itoa(topic), "partitions/0")
+}
+
+// Links returns the number of a topic's segments that the write-ahead log links.
+func (c Config) Links(topic int) int {
+	links, _ := filepath.Glob(filepath.Join(c.PartitionDir(topic), "prepares-*/segment-*.log")) // the pattern is valid
+	return len(links)
 }
 
 // Request is a request to a server. Those that change a topic must not run in parallel with
@@ -38,31 +60,27 @@ type Request struct {
 	ID int
 	// Do is what to do with partition 0 of the topic:
 	//
-	//	create    make the topic
-	//	add       make the topic with the lowest unused number, and return that as Reply.Topic
-	//	send      append Count messages in batches of Batch, flushed together
-	//	poll      read from Offset until Count messages are there or one poll returns none
-	//	consume   read Count messages after the consumer's stored offset, and store the last one's
-	//	retain    delete the oldest segments, all but Count
-	//	purge     delete all messages
-	//	delete    delete the topic
-	//	transfer  replace all segments by copies, as a replica does that was offline
-	//	backup    link all files into another directory; restore: and back
+	//	create      make the topic
+	//	add         make the topic with the lowest unused number, and return that as Reply.Topic
+	//	send        append Count messages in batches of Batch; Offset is where the log continues, or 0 to ask for that
+	//	poll        read from Offset until Count messages are there or one poll returns none
+	//	consume     read Count messages after the consumer's stored offset, and store the last one's
+	//	checkpoint  make the write-ahead log remove its links, except to the segment with the last message
+	//	retain      delete the oldest segments, all but Count
+	//	delete      delete the topic
+	//	transfer    replace all segments by copies, as a replica does that was offline
 	//
-	// Only the simulator supports transfer, backup, restore, Flush, Time and Batches.
+	// Only the simulator supports transfer and Time.
 	Do     string
 	Topic  int
 	Count  int
 	Batch  int
 	Offset uint64
-	// Flush is how many messages of a send are written at once, a multiple of Batch; 0: all. Time
-	// is the one in their batches, in microseconds; 0: now. Two servers that get the same sends
-	// with the same times write the same logs, as replicas do. Their indexes have an entry for each
-	// flush.
-	Flush int
-	Time  uint64
-	// Batches has the message count of each batch of a send. It replaces Count, Batch and Flush.
-	Batches []int
+	// Life tells the messages of a topic from those of earlier topics with its number.
+	Life uint64
+	// Time is the one in the batches of a send, in microseconds; 0: now. Two servers that get the same sends
+	// with the same times write the same logs, as replicas do.
+	Time uint64
 }
 
 // Reply is the response to a request.
@@ -73,15 +91,13 @@ type Reply struct {
 	Next  uint64 // offset after the last one
 	Took  time.Duration
 	Error string
-	// Reading is the part of Took in which a poll read from files.
-	Reading time.Duration
-	// Rolled is set if a send has filled a segment. Closing is the part of Took spent closing the
-	// segment's files. Dirty is the number of bytes of its log that the kernel had not yet written
-	// back to the file system or to tierfs.
-	Rolled  bool
-	Closing time.Duration
-	Dirty   int64
 }
+
+// Unavailable is part of the error for a partition that the server has refused at its startup.
+const Unavailable = "503 Service Unavailable"
+
+// PollLimit is the time after which the server gives up a poll.
+const PollLimit = 10 * time.Second
 
 // client is the connection to a server. The simulator and the real server each have an
 // implementation.
@@ -90,6 +106,7 @@ type client interface {
 	Serves(ctx context.Context) error
 	// Do sends a request and waits for the response.
 	Do(ctx context.Context, r Request) (Reply, error)
+	disconnect()
 }
 
 // Server is a running server, or one that has ended.
@@ -97,19 +114,6 @@ type Server struct {
 	client
 	Process *child.Process
 	Log     *child.Output
-}
-
-// Start starts the simulator and returns when it serves. An error includes the server's output. The
-// log is written to dir.
-func Start(ctx context.Context, dir string, config Config) (*Server, error) {
-	s, err := Launch(dir, config)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.Serves(ctx); err != nil {
-		return nil, errors.Join(err, s.Kill())
-	}
-	return s, nil
 }
 
 // run starts a server's process as the configured user, with its output in a log in dir.
@@ -139,6 +143,7 @@ func (s *Server) ended(request string) error {
 
 // Stop lets the server write its buffered data and waits for it to exit.
 func (s *Server) Stop() error {
+	s.disconnect()
 	err := s.Process.Stop(time.Minute)
 	return errors.Join(err, s.Process.Err(), s.Log.Close())
 }

@@ -55,14 +55,6 @@ func (p *partition) removeUnknownGroups() error {
 	return err
 }
 
-func (p *partition) removeOffset() error {
-	p.consumed = 0
-	if err := os.Remove(filepath.Join(p.dir, ConsumerFile)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
 // consume polls from the consumer's offset on, and stores the new offset unless the file has a
 // higher one.
 func (p *partition) consume(r Request, reply *Reply) error {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"strconv"
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
@@ -18,7 +17,7 @@ const (
 	IndexEntrySize  = 24
 )
 
-// generationLength is the maximum number of messages in a partition between two purges.
+// generationLength is the maximum number of messages in one life of a topic.
 const generationLength = 1_000_000_000
 
 // message returns the payload of message n: its number, and then a hash of that, over and over.
@@ -32,8 +31,8 @@ func message(n uint64, size int) []byte {
 	return b[:size]
 }
 
-// newBatch returns a batch of count messages that starts at offset base. life is the partition's
-// purge count, and now is in microseconds.
+// newBatch returns a batch of count messages that starts at offset base. life is
+// [Request.Life], and now is in microseconds.
 func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
 	le := binary.LittleEndian
 	size := c.MessageSize
@@ -100,15 +99,10 @@ func verify(data []byte, life, from uint64, size int) (covered int64, next uint6
 	return covered, next, count, err
 }
 
-// headerAt reads the header of the batch at pos.
-func headerAt(r io.ReaderAt, pos, size int64) (b segment.Batch, err error) {
-	stop := fmt.Errorf("stop after the first batch")
-	err = segment.Headers(r, pos, size, segment.Iggy, func(found segment.Batch) error {
-		b = found
-		return stop
-	})
-	if err == stop {
-		err = nil
+// split divides total into parts of at most size.
+func split(total, size int) (parts []int) {
+	for ; total > 0; total -= size {
+		parts = append(parts, min(total, size))
 	}
-	return b, err
+	return parts
 }

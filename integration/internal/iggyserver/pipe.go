@@ -25,9 +25,9 @@ type pipeClient struct {
 	calls map[int]chan Reply
 }
 
-// Launch is Start without waiting.
+// Launch starts the simulator, without waiting for it. Its log is written to dir.
 func Launch(dir string, config Config) (*Server, error) {
-	set, err := json.Marshal(config)
+	set, err := json.Marshal(config.withDefaults())
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +80,9 @@ func (c *pipeClient) Serves(ctx context.Context) error {
 	_, err := c.await(ctx, "start", ready)
 	return err
 }
+
+// disconnect does nothing, because the pipe ends with the process.
+func (c *pipeClient) disconnect() {}
 
 func (c *pipeClient) await(ctx context.Context, what string, call chan Reply) (Reply, error) {
 	select {

@@ -2,19 +2,21 @@ package iggyserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/testutil/child"
@@ -23,21 +25,23 @@ import (
 
 const (
 	programVariable    = "TIERFS_TEST_IGGY_SERVER"
+	connections        = 16 // that a client keeps open
 	username, password = "tester", "only-for-tests"
-	messageSize        = 1000
 )
 
 // httpClient sends the requests to a real server's HTTP API.
 type httpClient struct {
 	server     *Server
 	config     Config
+	http       *http.Client
 	url, token string
 }
 
-// LaunchReal starts the real server that TIERFS_TEST_IGGY_SERVER names, without waiting for it. Its
-// only listener is HTTP on loopback, and it gets none of the caller's environment.
+// LaunchReal starts the real server without waiting for it. It listens only on loopback,
+// and it gets none of the caller's environment.
 func LaunchReal(dir string, config Config) (*Server, error) {
-	program, err := os.Open(os.Getenv(programVariable))
+	config = config.withDefaults()
+	program, err := os.Open(cmp.Or(config.Program, os.Getenv(programVariable)))
 	if err != nil {
 		return nil, fmt.Errorf("%s must name an Iggy server; use `make test-iggy IGGY_SERVER=PATH`: %w", programVariable, err)
 	}
@@ -51,25 +55,77 @@ func LaunchReal(dir string, config Config) (*Server, error) {
 	if err := os.WriteFile(filepath.Join(dir, ".env"), nil, 0o644); err != nil {
 		return nil, err
 	}
-	ports, err := child.FreePorts(1)
-	if err != nil {
-		return nil, err
+	nodes := config.Cluster
+	if nodes == nil {
+		if nodes, err = NewCluster(1); err != nil {
+			return nil, err
+		}
 	}
-	address := fmt.Sprint("127.0.0.1:", ports[0])
+	address := fmt.Sprint("127.0.0.1:", nodes[config.Replica].HTTP)
 	cmd := exec.Command(link)
 	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{program}
 	cmd.Env = []string{
-		"IGGY_SYSTEM_PATH=" + config.Dir, "IGGY_HTTP_ADDRESS=" + address,
+		"IGGY_PATH=" + config.Dir, "IGGY_HTTP_ADDRESS=" + address,
 		"IGGY_TCP_ENABLED=false", "IGGY_QUIC_ENABLED=false", "IGGY_WEBSOCKET_ENABLED=false",
 		"IGGY_CLUSTER_ENABLED=false", "IGGY_TELEMETRY_ENABLED=false",
 		"IGGY_ROOT_USERNAME=" + username, "IGGY_ROOT_PASSWORD=" + password,
-		"IGGY_SYSTEM_MEMORY_POOL_ENABLED=false", "IGGY_SYSTEM_SHARDING_PIN_CORES=false",
+		"IGGY_SHARDING_PIN_CORES=false",
 	}
+	if config.Cluster != nil {
+		cmd.Args = append(cmd.Args, "--replica-id", strconv.Itoa(config.Replica))
+		cmd.Env = append(cmd.Env, nodes.settings()...)
+	}
+	cmd.Env = append(cmd.Env, config.Env...)
 	server, err := run(dir, config, cmd)
 	if err == nil {
-		server.client = &httpClient{server: server, config: config, url: "http://" + address}
+		server.client = &httpClient{server: server, config: config, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}, url: "http://" + address}
 	}
 	return server, err
+}
+
+// A Cluster has the ports of each node.
+type Cluster []struct{ HTTP, TCP, Replication int }
+
+// NewCluster chooses free ports for some nodes.
+func NewCluster(nodes int) (Cluster, error) {
+	ports, err := child.FreePorts(3 * nodes)
+	if err != nil {
+		return nil, err
+	}
+	c := make(Cluster, nodes)
+	for i := range c {
+		c[i].HTTP, c[i].TCP, c[i].Replication = ports[3*i], ports[3*i+1], ports[3*i+2]
+	}
+	return c, nil
+}
+
+// settings returns the environment that all nodes need. With one secret, a node can forward a request to the primary.
+func (c Cluster) settings() []string {
+	secret := strings.Repeat(password, 3)
+	env := []string{
+		"IGGY_CLUSTER_ENABLED=true", "IGGY_TCP_ENABLED=true",
+		"IGGY_HTTP_JWT_ENCODING_SECRET=" + secret, "IGGY_HTTP_JWT_DECODING_SECRET=" + secret,
+	}
+	for i, node := range c {
+		for name, value := range map[string]any{
+			"NAME": fmt.Sprint("node-", i), "IP": "127.0.0.1", "REPLICA_ID": i,
+			"PORTS_HTTP": node.HTTP, "PORTS_TCP": node.TCP, "PORTS_TCP_REPLICA": node.Replication,
+		} {
+			env = append(env, fmt.Sprintf("IGGY_CLUSTER_NODES_%d_%s=%v", i, name, value))
+		}
+	}
+	return env
+}
+
+// TieredStorage returns the [Config.Env] with which a server of Iggy's development branch tiers topics itself, to an
+// S3 store. It evicts within a second.
+func TieredStorage(endpoint, region, bucket, accessKey, secretKey string) []string {
+	const prefix = "IGGY_TIERED_STORAGE_"
+	return []string{
+		prefix + "BACKEND=s3", prefix + "ENDPOINT=" + endpoint, prefix + "REGION=" + region, prefix + "BUCKET=" + bucket,
+		prefix + "ACCESS_KEY_ID=" + accessKey, prefix + "SECRET_ACCESS_KEY=" + secretKey,
+		"AWS_EC2_METADATA_DISABLED=true", "IGGY_DATA_MAINTENANCE_MESSAGES_INTERVAL=1s",
+	}
 }
 
 // Serves also logs in, and creates the only stream if it does not exist.
@@ -91,16 +147,35 @@ func (c *httpClient) Serves(ctx context.Context) error {
 	}
 	c.token = login.Access.Token
 	var streams []object
-	if err := c.call(ctx, "GET", "/streams", nil, &streams); err != nil || len(streams) > 0 {
+	if err := c.call(ctx, "GET", "/streams", nil, &streams); err != nil || len(streams) > 0 || c.config.Replica > 0 {
 		return err
 	}
 	return c.call(ctx, "POST", "/streams", object{"name": "tests"}, nil)
 }
 
+// Session logs in to a real server again. The server handles the writes of each session one by one.
+func (s *Server) Session(ctx context.Context) (*Server, error) {
+	client := *s.client.(*httpClient)
+	session := &Server{client: &client, Process: s.Process, Log: s.Log}
+	return session, session.Serves(ctx)
+}
+
+// disconnect closes the idle connections, which would delay the server's shutdown.
+func (c *httpClient) disconnect() { c.http.CloseIdleConnections() }
+
 type object = map[string]any
 
-// call sends body as JSON, and decodes the response into result unless that is nil.
-func (c *httpClient) call(ctx context.Context, method, path string, body, result any) error {
+// call sends body as JSON, and decodes the response into result unless that is nil. Like Iggy's clients, it
+// repeats a request that a cluster has not accepted, as during an election.
+func (c *httpClient) call(ctx context.Context, method, path string, body, result any) (err error) {
+	waitErr := await(ctx, func() bool {
+		err = c.callOnce(ctx, method, path, body, result)
+		return err == nil || c.config.Cluster == nil || !strings.Contains(err.Error(), "transient_not_accepted")
+	})
+	return cmp.Or(err, waitErr)
+}
+
+func (c *httpClient) callOnce(ctx context.Context, method, path string, body, result any) error {
 	var content []byte
 	if body != nil {
 		content, _ = json.Marshal(body) // the callers pass only plain values
@@ -109,10 +184,9 @@ func (c *httpClient) call(ctx context.Context, method, path string, body, result
 	if err != nil {
 		return err
 	}
-	request.Close = true // an idle connection would delay the server's shutdown
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("Authorization", "Bearer "+c.token)
-	response, err := http.DefaultClient.Do(request)
+	response, err := c.http.Do(request)
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, c.server.Log.Tail(10))
 	}
@@ -140,8 +214,8 @@ func (c *httpClient) Do(ctx context.Context, r Request) (reply Reply, err error)
 		err = t.poll(ctx, r, &reply)
 	case "retain":
 		err = t.retain(ctx, r.Count)
-	case "purge":
-		err = t.purge(ctx)
+	case "checkpoint":
+		err = t.checkpoint(ctx)
 	case "delete":
 		err = t.remove(ctx)
 	default:
@@ -152,14 +226,16 @@ func (c *httpClient) Do(ctx context.Context, r Request) (reply Reply, err error)
 }
 
 func (c *httpClient) add(ctx context.Context) (int, error) {
+	options := map[string]string{
+		"segment_size": strconv.FormatInt(c.config.SegmentSize, 10), "messages_required_to_save": strconv.Itoa(c.config.SaveEvery),
+	}
+	if c.config.Persisted {
+		options["durability"] = "persisted"
+	}
+	maps.Copy(options, c.config.TopicOptions)
+
 	var created struct{ ID int }
-	err := c.call(ctx, "POST", "/streams/0/topics", object{
-		"name": rand.Text(), "partitions_count": 1, "compression_algorithm": "none", "max_topic_size": 0, "message_expiry": 0,
-		"options": object{
-			"segment_size": "1 MiB", "enforce_fsync": strconv.FormatBool(c.config.Persisted),
-			"messages_required_to_save": strconv.Itoa(max(c.config.SaveEvery, 1)),
-		},
-	}, &created)
+	err := c.call(ctx, "POST", "/streams/0/topics", object{"name": rand.Text(), "partitions_count": 1, "options": options}, &created)
 	if err != nil {
 		return 0, err
 	}
@@ -175,143 +251,4 @@ func (c *httpClient) add(ctx context.Context) (int, error) {
 // await waits for a change that the server applies after its response.
 func await(ctx context.Context, done func() bool) error {
 	return wait.Until(ctx, func() (bool, error) { return done(), nil })
-}
-
-// httpTopic is partition 0 of a topic.
-type httpTopic struct {
-	*httpClient
-	number    int
-	path, dir string
-}
-
-func (c *httpClient) topic(number int) httpTopic {
-	path := fmt.Sprint("/streams/0/topics/", number)
-	return httpTopic{c, number, path, filepath.Join(c.config.Dir, path, "partitions/0")}
-}
-
-// create adds topics until one gets the number, and deletes the others.
-func (t httpTopic) create(ctx context.Context) error {
-	number, err := t.add(ctx)
-	switch {
-	case err != nil || number == t.number:
-		return err
-	case number > t.number:
-		return fmt.Errorf("topic %d exists", t.number)
-	}
-	return errors.Join(t.create(ctx), t.topic(number).remove(ctx))
-}
-
-// generation returns the number of purges.
-func (t httpTopic) generation() uint64 {
-	b, _ := os.ReadFile(filepath.Join(t.dir, "purge.gen")) // missing before the first purge
-	if len(b) < 8 {
-		return 0
-	}
-	return binary.LittleEndian.Uint64(b)
-}
-
-func (t httpTopic) send(ctx context.Context, r Request, reply *Reply) error {
-	var details struct {
-		Partitions [1]struct {
-			Last  uint64 `json:"current_offset"`
-			Count uint64 `json:"messages_count"`
-		}
-	}
-	if err := t.call(ctx, "GET", t.path, nil, &details); err != nil {
-		return err
-	}
-	if p := details.Partitions[0]; p.Last+p.Count > 0 {
-		reply.Next = p.Last + 1
-	}
-	life := t.generation()
-	for _, count := range split(r.Count, r.Batch) {
-		var messages []object
-		for i := range uint64(count) {
-			messages = append(messages, object{"id": 0, "payload": message(life*generationLength+reply.Next+i, messageSize)})
-		}
-		var sent struct {
-			Confirmations [1]struct {
-				Base uint64 `json:"base_offset"`
-			}
-		}
-		body := object{"partitioning": object{"kind": "partition_id", "value": make([]byte, 4)}, "messages": messages}
-		if err := t.call(ctx, "POST", t.path+"/messages", body, &sent); err != nil {
-			return err
-		}
-		if base := sent.Confirmations[0].Base; base != reply.Next {
-			return fmt.Errorf("a batch got the offset %d, want %d", base, reply.Next)
-		}
-		reply.Count += count
-		reply.Next += uint64(count)
-	}
-	return nil
-}
-
-// poll reads until it has enough messages or a response has none, and compares them with those that
-// were sent.
-func (t httpTopic) poll(ctx context.Context, r Request, reply *Reply) error {
-	life := t.generation()
-	for reply.Next = r.Offset; reply.Count < r.Count; {
-		from := fmt.Sprint("kind=offset&value=", reply.Next)
-		if r.Do == "consume" {
-			from = "kind=next&value=0&auto_commit=true"
-		}
-		var polled struct {
-			Messages []struct {
-				Header  struct{ Offset uint64 }
-				Payload []byte
-			}
-		}
-		path := fmt.Sprintf("%s/messages?consumer_id=1&partition_id=0&count=%d&%s", t.path, min(r.Count-reply.Count, 1000), from)
-		if err := t.call(ctx, "GET", path, nil, &polled); err != nil || len(polled.Messages) == 0 {
-			return err
-		}
-		for _, m := range polled.Messages {
-			sent := message(life*generationLength+m.Header.Offset, messageSize)
-			followsGap := reply.Count > 0 && m.Header.Offset != reply.Next
-			if !bytes.Equal(m.Payload, sent) || followsGap {
-				return fmt.Errorf("message %d is not the one that was sent, or follows a gap", m.Header.Offset)
-			}
-			reply.Count++
-			reply.Next = m.Header.Offset + 1
-		}
-	}
-	if r.Do != "consume" {
-		return nil
-	}
-	return await(ctx, func() bool {
-		stored, ok, _ := (&partition{dir: t.dir}).storedOffset()
-		return ok && stored+1 >= reply.Next
-	})
-}
-
-// indexes returns the number of index files, which the server removes after their segments.
-func (t httpTopic) indexes() int {
-	names, _ := filepath.Glob(filepath.Join(t.dir, "*.index")) // the pattern is valid
-	return len(names)
-}
-
-func (t httpTopic) retain(ctx context.Context, keep int) error {
-	if err := t.call(ctx, "DELETE", fmt.Sprint(t.path, "/partitions/0?segments_count=", t.indexes()-keep), nil, nil); err != nil {
-		return err
-	}
-	return await(ctx, func() bool { return t.indexes() == keep })
-}
-
-func (t httpTopic) purge(ctx context.Context) error {
-	before := t.generation()
-	if err := t.call(ctx, "DELETE", t.path+"/purge", nil, nil); err != nil {
-		return err
-	}
-	return await(ctx, func() bool { return t.generation() > before })
-}
-
-func (t httpTopic) remove(ctx context.Context) error {
-	if err := t.call(ctx, "DELETE", t.path, nil, nil); err != nil {
-		return err
-	}
-	return await(ctx, func() bool {
-		_, err := os.Stat(t.dir)
-		return errors.Is(err, fs.ErrNotExist)
-	})
 }

@@ -1,42 +1,85 @@
 package iggyserver
 
 import (
+	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 )
 
-// recover loads the partition from its directory, and fences it if its log has a gap. It fails if
-// the server cannot start.
+// errRefused means that the files of a partition contradict each other.
+var errRefused = errors.New("refusing the recovered segment chain")
+
+// recover loads the partition from its directory. It fails if the server cannot start.
 func (p *partition) recover() error {
-	starts, err := p.sweep()
-	if err != nil {
+	for _, step := range []func() error{p.claimDir, p.cutAtFrontier, p.loadSegments, p.resume, p.removeUnknownGroups, p.loadOffset} {
+		err := step()
+		if errors.Is(err, errRefused) {
+			fmt.Fprintf(os.Stderr, "topic %d: %v\n", p.topic, err)
+			p.refused = true
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("topic %d: %w", p.topic, err)
+		}
+	}
+	return nil
+}
+
+func (p *partition) revisionRecord() []byte { return binary.LittleEndian.AppendUint64(nil, p.created) }
+
+func (p *partition) initializationDir() string {
+	return filepath.Join(p.Dir, "partition-initialization", fmt.Sprint(namespace(p.topic)))
+}
+
+// claimDir deletes the directory of an earlier topic, and marks the directory as this topic's.
+func (p *partition) claimDir() (err error) {
+	recorded, _ := os.ReadFile(filepath.Join(p.dir, "created.revision")) // missing in a new directory
+	if recorded != nil && !bytes.Equal(recorded, p.revisionRecord()) {
+		err = removeAll(p.dir)
+	}
+	for _, dir := range []string{"offsets/consumers", "offsets/groups"} {
+		err = errors.Join(err, os.MkdirAll(filepath.Join(p.dir, dir), 0o755))
+	}
+	return errors.Join(err, replaceFile(p.dir, "created.revision", p.revisionRecord()))
+}
+
+// cutAtFrontier removes the batches that the write-ahead log has not made durable.
+func (p *partition) cutAtFrontier() error {
+	content, err := os.ReadFile(p.walPath("frontier"))
+	if errors.Is(err, fs.ErrNotExist) {
+		if recorded, _ := os.ReadFile(filepath.Join(p.initializationDir(), "created.revision")); bytes.Equal(recorded, p.revisionRecord()) {
+			return fmt.Errorf("%w: the partition has lost its write-ahead log", errRefused)
+		}
+		return nil
+	}
+	var end frontier
+	if err := errors.Join(err, json.Unmarshal(content, &end)); err != nil {
 		return err
 	}
-	if gen, err := os.ReadFile(filepath.Join(p.dir, "purge.gen")); err == nil {
-		p.generation = binary.LittleEndian.Uint64(gen)
-	}
-	for i, start := range starts {
-		s, err := p.recoverSegment(start)
-		if err != nil {
-			return fmt.Errorf("topic %d, segment %d: %w", p.topic, start, err)
-		}
-		p.segments = append(p.segments, s)
-		if i+1 < len(starts) && s.next != starts[i+1] {
-			fmt.Fprintf(os.Stderr, "topic %d: a hole between %d and %d\n", p.topic, s.next, starts[i+1])
-			return errors.Join(p.fence(), p.loadOffset())
+	p.wal.op = end.Op
+
+	if link, err := os.Stat(p.linkPath(end.Start)); err == nil && link.Size() > end.Size {
+		if err := os.Truncate(p.linkPath(end.Start), end.Size); err != nil {
+			return err
 		}
 	}
-	if len(starts) == 0 {
-		return errors.Join(p.makeDirs(), p.begin(0))
+	starts, err := p.sweep()
+	for _, start := range starts {
+		if start > end.Start {
+			err = errors.Join(err, os.RemoveAll(p.linkPath(start)), os.Remove(p.path(start, ".log")), os.RemoveAll(p.path(start, ".index")))
+		}
 	}
-	return errors.Join(p.removeUnknownGroups(), p.loadOffset())
+	return err
 }
 
 // sweep removes unfinished files, and indexes without a log, and returns where the segments start.
@@ -67,133 +110,140 @@ func (p *partition) sweep() ([]uint64, error) {
 	return starts, nil
 }
 
-// recoverSegment reads the headers of the last batches, opens the files for writing and syncs them.
-func (p *partition) recoverSegment(start uint64) (*segmentFiles, error) {
-	s := &segmentFiles{start: start, next: start}
-	log, err := os.Stat(p.path(start, ".log"))
+// loadSegments reads all segments, and checks that each one follows the one before it.
+func (p *partition) loadSegments() error {
+	starts, err := p.sweep()
+	if err != nil {
+		return err
+	}
+
+	for _, start := range starts {
+		if len(p.segments) > 0 && p.last().next != start {
+			anchor, _ := os.ReadFile(p.path(start, ".anchor")) // a missing one does not match
+			if !bytes.Equal(anchor, p.anchorTo(start)) {
+				return fmt.Errorf("%w: a hole between %d and %d", errRefused, p.last().next, start)
+			}
+		}
+		s, err := p.loadSegment(start)
+		if err != nil {
+			return fmt.Errorf("segment %d: %w", start, err)
+		}
+		p.segments = append(p.segments, s)
+	}
+	return nil
+}
+
+// anchorTo returns the anchor between the last segment and a later offset.
+func (p *partition) anchorTo(next uint64) []byte {
+	return iggy.Anchor{Start: p.last().start, End: p.last().next - 1, Next: next}.Encode()
+}
+
+// loadSegment verifies a segment, and rebuilds its index unless all entries match.
+func (p *partition) loadSegment(start uint64) (*segmentFiles, error) {
+	log, err := os.Open(p.path(start, ".log"))
 	if err != nil {
 		return nil, err
 	}
-	s.index, err = os.ReadFile(p.path(start, ".index"))
+	defer log.Close()
+	info, err := log.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("failed to open the sparse index: %w", err)
+		return nil, err
 	}
-	if log.Size() > 0 {
-		if err := p.walk(s, log.Size()); err != nil {
-			return nil, err
-		}
-	}
-	for _, suffix := range []string{".log", ".index"} {
-		f, err := os.OpenFile(p.path(start, suffix), os.O_WRONLY, 0)
-		if err != nil {
-			return nil, err
-		}
-		s.writers = append(s.writers, f)
-		if err := f.Sync(); err != nil {
-			return nil, err
-		}
-	}
-	for _, suffix := range []string{".log", ".index"} {
-		f, err := os.Open(p.path(start, suffix))
-		if err != nil {
-			return nil, err
-		}
-		_ = f.Close()
-	}
-	return s, nil
-}
 
-// walk finds the end of a segment. It reads the batch headers from the last whole index entry on.
-// Without such an entry it reads and verifies every batch, and leaves the index as it is. The
-// segment ends at the first batch that cannot be read.
-func (p *partition) walk(s *segmentFiles, size int64) error {
-	f, err := os.Open(p.path(s.start, ".log"))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	from := int64(0)
-	entries := len(s.index) / IndexEntrySize
-	s.index = s.index[:entries*IndexEntrySize]
-	if entries > 0 {
-		_, from = IndexEntryAt(s.index, entries-1)
-	}
-	if p.ReadsAll {
-		if err := p.verifyAll(f, size); err != nil {
-			return err
+	s := &segmentFiles{start: start, next: start, size: info.Size()}
+	s.index, _ = os.ReadFile(p.path(start, ".index")) // a missing index is rebuilt
+	var rebuilt, matching []byte
+	windows := &windowReader{ring: p.ring, file: log, size: s.size}
+	_, err = segment.Walk(windows, s.size, start, segment.Iggy, func(b segment.Batch) error {
+		entry := appendEntry(nil, b.Base, uint64(b.Position), uint64(b.FirstTimestamp))
+		rebuilt = append(rebuilt, entry...)
+		if bytes.HasPrefix(s.index[len(matching):], entry) {
+			matching = append(matching, entry...)
 		}
-	}
-	for s.size = from; s.size < size; {
-		b, err := headerAt(f, s.size, size)
-		if err == nil && entries == 0 {
-			err = verifyBatch(f, b)
-		}
-		if err != nil && s.size == from && entries > 0 {
-			return fmt.Errorf("message/index divergence at %d of %d bytes; move the segment aside: %w", from, size, err)
-		}
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "topic %d, segment %d ends at %d of %d bytes: %v\n", p.topic, s.start, s.size, size, err)
-			return nil
-		}
-		s.size += b.Size
 		s.next = b.Last + 1
+		return nil
+	})
+	switch {
+	case windows.failed != nil:
+		return nil, windows.failed
+	case err != nil && s.size > 0:
+		return nil, fmt.Errorf("%w: %w", errRefused, err)
+	case len(matching) > 0 && len(matching) == len(s.index):
+		return s, touch(p.path(start, ".index"))
 	}
-	return nil
+	s.index = rebuilt
+	return s, replaceFile(p.dir, filepath.Base(p.path(start, ".index")), rebuilt)
 }
 
-// verifyBatch reads a whole batch and verifies its checksums.
-func verifyBatch(f *os.File, b segment.Batch) error {
-	data := make([]byte, b.Size)
-	if _, err := f.ReadAt(data, b.Position); err != nil {
-		return err
-	}
-	_, err := segment.Check(data, segment.Iggy, b.Base, b.Last)
-	return err
+// windowReader reads a file through a ring, 4 MiB at a time.
+type windowReader struct {
+	ring       *ring
+	file       *os.File
+	size, read int64
+	buffer     []byte
+	window     []byte // the unconsumed part of buffer
+	failed     error
 }
 
-// verifyAll reads a segment from its first byte to its last.
-func (p *partition) verifyAll(f *os.File, size int64) error {
-	for pos := int64(0); pos < size; {
-		data := make([]byte, min(4<<20, size-pos))
-		if _, err := f.ReadAt(data, pos); err != nil {
-			return err
+func (w *windowReader) Read(p []byte) (int, error) {
+	if len(w.window) == 0 {
+		if w.read == w.size {
+			return 0, io.EOF
 		}
-		covered, _, _, err := verify(data, p.generation, 0, p.MessageSize)
-		if err != nil || covered == 0 {
-			return fmt.Errorf("%d whole bytes at %d: %w", covered, pos, err)
+		n := int(min(4<<20, w.size-w.read))
+		w.buffer = slices.Grow(w.buffer[:0], n)[:n]
+		w.failed = w.ring.read(w.file, w.buffer, w.read)
+		if w.failed != nil {
+			return 0, w.failed
 		}
-		pos += covered
+		w.window = w.buffer
+		w.read += int64(n)
 	}
-	return nil
+	n := copy(p, w.window)
+	w.window = w.window[n:]
+	return n, nil
 }
 
-// fence moves the segment files into a new directory N.fenced.K and starts an empty log. All other
-// files stay: purge.gen, the superblocks and the consumers' offsets.
-func (p *partition) fence() error {
-	for _, s := range p.segments {
-		_ = s.closeAll()
-	}
-	p.segments = nil
-	aside := ""
-	err := fs.ErrExist
-	for i := 0; errors.Is(err, fs.ErrExist); i++ {
-		aside = fmt.Sprintf("%s.fenced.%d", p.dir, i)
-		err = os.Mkdir(aside, 0o755)
-	}
-	if err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(p.dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if !slices.Contains([]string{".log", ".index", ".staging"}, filepath.Ext(e.Name())) {
-			continue
-		}
-		if err := os.Rename(filepath.Join(p.dir, e.Name()), filepath.Join(aside, e.Name())); err != nil {
+// resume prepares the partition for sends.
+func (p *partition) resume() error {
+	for _, step := range []func() error{p.openWAL, p.beginActive, p.publish} {
+		if err := step(); err != nil {
 			return err
 		}
 	}
-	return errors.Join(syncDir(aside), syncDir(p.dir), syncDir(filepath.Dir(p.dir)), p.begin(0))
+
+	var err error
+	if p.Persisted {
+		err = p.reserve(0)
+	} else {
+		err = errors.Join(p.checkpoint(), p.reserve(p.last().next+offsetLease))
+	}
+	return errors.Join(err, os.MkdirAll(p.initializationDir(), 0o755), replaceFile(p.initializationDir(), "created.revision", p.revisionRecord()))
+}
+
+// beginActive makes sure that the last segment has room, and is at the reserved offset after a crash.
+func (p *partition) beginActive() error {
+	reserved := p.reserved()
+	if reserved > 0 && len(p.segments) > 0 && p.last().size == 0 {
+		if err := errors.Join(p.drop(p.last()), os.RemoveAll(p.linkPath(p.last().start))); err != nil {
+			return err
+		}
+		p.segments = p.segments[:len(p.segments)-1]
+	}
+
+	switch {
+	case len(p.segments) == 0:
+		return p.rotate(reserved)
+	case p.last().size > 0:
+		if err := p.openTail(p.last().start); err != nil {
+			return err
+		}
+	}
+	if reserved > 0 {
+		return errors.Join(replaceFile(p.dir, iggy.AnchorName(reserved), p.anchorTo(reserved)), p.rotate(reserved))
+	}
+	if p.last().size >= p.SegmentSize {
+		return p.rotate(p.last().next)
+	}
+	return nil
 }

@@ -82,8 +82,8 @@ type completions struct {
 	results    []byte
 }
 
-// newRing creates a ring, which is never closed.
-func newRing() (*ring, error) {
+// newRing creates a ring, which is never closed. Its thread gets the name.
+func newRing(name string) (*ring, error) {
 	var p ringParams
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, ringEntries, uintptr(unsafe.Pointer(&p)), 0)
 	if errno == unix.EPERM || errno == unix.ENOSYS { // as in many containers
@@ -107,14 +107,15 @@ func newRing() (*ring, error) {
 		submit:   submissions{at(p.Submit.Tail), *at(p.Submit.Mask), mem[p.Submit.Array:], entries},
 		complete: completions{at(p.Complete.Head), at(p.Complete.Tail), *at(p.Complete.Mask), mem[p.Complete.Results:]},
 	}
-	go r.send()
+	go r.send(name)
 	go r.receive()
 	return r, nil
 }
 
 // send submits requests, one after the other, on a thread of its own.
-func (r *ring) send() {
+func (r *ring) send(name string) {
 	runtime.LockOSThread()
+	_ = os.WriteFile("/proc/thread-self/comm", []byte(name), 0)
 	for q := range r.requests {
 		r.mu.Lock()
 		r.last++

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/iggy"
 )
 
 // Main runs the server and does not return if this process was started as a server. Otherwise it
@@ -42,20 +44,15 @@ type server struct {
 	Config
 	shards []*ring
 
-	mu     sync.Mutex // guards topics
-	topics map[int]*partition
+	mu       sync.Mutex // guards the following fields
+	topics   map[int]*partition
+	revision uint64 // that of the newest topic
 }
 
 func serve(config Config) error {
-	if config.SegmentSize == 0 {
-		config.SegmentSize = 1 << 20
-	}
-	if config.MessageSize == 0 {
-		config.MessageSize = 1000
-	}
 	s := &server{Config: config, topics: map[int]*partition{}}
-	for range runtime.NumCPU() {
-		r, err := newRing()
+	for i := range runtime.NumCPU() {
+		r, err := newRing(fmt.Sprint(iggy.ShardPrefix, i))
 		if err != nil {
 			return err
 		}
@@ -89,9 +86,22 @@ func serve(config Config) error {
 		case r := <-requests:
 			go func() { respond(s.respond(r)) }()
 		case <-stop:
-			return nil // everything that was sent is written; the kernel closes the files
+			return s.shutDown()
 		}
 	}
+}
+
+// shutDown makes everything durable, but takes no checkpoint. The kernel closes the files.
+func (s *server) shutDown() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.topics {
+		p.mu.Lock() // for good, because the process exits
+		if !p.refused {
+			err = errors.Join(err, p.flush(), p.publish(), p.reserve(0))
+		}
+	}
+	return err
 }
 
 func (s *server) respond(r Request) Reply {
@@ -120,34 +130,36 @@ func (s *server) do(r Request, reply *Reply) error {
 	if p == nil {
 		return fmt.Errorf("there is no topic %d", r.Topic)
 	}
+	if p.refused && r.Do != "delete" {
+		return errors.New(Unavailable)
+	}
 	switch r.Do {
 	case "send":
-		return p.send(r, reply)
+		return p.locked(func() error { return p.send(r, reply) })
 	case "poll":
 		return p.poll(r, reply)
 	case "consume":
 		return p.consume(r, reply)
+	case "checkpoint":
+		return p.locked(p.checkpoint)
 	case "retain":
-		return p.retain(r.Count)
-	case "purge":
-		return errors.Join(p.purge(p.generation+1), s.saveTopics())
+		return p.locked(func() error { return p.retain(r.Count) })
 	case "transfer":
-		return p.transfer()
-	case "backup":
-		return p.backup()
-	case "restore":
-		return p.restore()
+		return p.locked(p.transfer)
 	case "delete":
 		s.mu.Lock()
 		delete(s.topics, r.Topic)
 		s.mu.Unlock()
-		return errors.Join(p.remove(), s.saveTopics())
+		return errors.Join(s.saveTopics(), p.locked(p.remove))
 	}
 	return fmt.Errorf("unknown request %q", r.Do)
 }
 
 // start makes the directories, loads the topics and says in a file that the server serves.
 func (s *server) start() error {
+	if err := s.checkFormat(); err != nil {
+		return err
+	}
 	for _, dir := range []string{"state", "metadata", "streams"} {
 		if err := os.MkdirAll(filepath.Join(s.Dir, dir), 0o755); err != nil {
 			return fmt.Errorf("CannotCreateDirectory: %w", err)
@@ -155,25 +167,44 @@ func (s *server) start() error {
 	}
 	runtimeDir := filepath.Join(s.Dir, "runtime")
 	if err := removeAll(runtimeDir); err != nil {
-		return fmt.Errorf("Iggy(CannotRemoveRuntimeDirectory(%q))", runtimeDir)
+		return fmt.Errorf("%s, Path: %s", "Cannot remove runtime directory", runtimeDir)
 	}
 	if err := os.Mkdir(runtimeDir, 0o755); err != nil {
 		return fmt.Errorf("CannotCreateRuntimeDirectory: %w", err)
 	}
-	var topics map[int]uint64
+	var saved metadata
 	known, err := os.ReadFile(filepath.Join(s.Dir, "metadata", "snapshot.bin"))
 	if err == nil {
-		err = json.Unmarshal(known, &topics)
+		err = json.Unmarshal(known, &saved)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	if err == nil {
-		err = s.load(topics)
+		s.revision = saved.Revision
+		err = s.load(saved.Topics)
 	}
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(runtimeDir, "current_config.toml"), []byte("[tcp]\n"), 0o644)
+}
+
+// metadata stands for the real server's snapshot and journal.
+type metadata struct {
+	Revision uint64
+	Topics   map[int]uint64 // the revision at which each topic was created
+}
+
+// checkFormat names the format of an empty directory, and refuses any other directory without that name.
+func (s *server) checkFormat() error {
+	const name, format = "storage-format", "IGGY-METADATA-CHANGE-LOG-1\n"
+	if content, _ := os.ReadFile(filepath.Join(s.Dir, name)); string(content) == format {
+		return nil
+	}
+	if entries, err := os.ReadDir(s.Dir); err != nil || len(entries) > 0 {
+		return errors.Join(errors.New("unsupported storage format"), err)
+	}
+	return replaceFile(s.Dir, name, []byte(format))
 }
 
 // removeAll removes a directory as the server does: it lists all of it, and then removes path by path.
@@ -193,7 +224,7 @@ func removeAll(dir string) error {
 }
 
 // load recovers the partitions, those of each shard one after the other on its thread.
-// topics has the purge generation of each topic: a partition whose purge.gen is lower is purged.
+// topics has the revision of each topic.
 func (s *server) load(topics map[int]uint64) error {
 	errs := make([]error, len(s.shards))
 	var all sync.WaitGroup
@@ -202,17 +233,12 @@ func (s *server) load(topics map[int]uint64) error {
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
 			for _, topic := range slices.Sorted(maps.Keys(topics)) {
-				if topic%len(s.shards) != i || errs[i] != nil {
+				if s.shardOf(topic) != i || errs[i] != nil {
 					continue
 				}
-				p := s.partition(topic)
+				p := s.partition(topic, topics[topic])
 				errs[i] = p.recover()
-				if errs[i] == nil && p.generation < topics[topic] {
-					errs[i] = p.purge(topics[topic])
-				}
-				if errs[i] == nil {
-					s.add(p)
-				}
+				s.add(p)
 			}
 		})
 	}
@@ -220,11 +246,13 @@ func (s *server) load(topics map[int]uint64) error {
 	return errors.Join(errs...)
 }
 
-func (s *server) partition(topic int) *partition {
-	return &partition{
-		server: s, ring: s.shards[topic%len(s.shards)], topic: topic,
-		dir: filepath.Join(s.Dir, "streams", "0", "topics", fmt.Sprint(topic), "partitions", "0"),
-	}
+// namespace returns the number of a topic's only partition.
+func namespace(topic int) uint64 { return uint64(topic) << 20 }
+
+func (s *server) shardOf(topic int) int { return iggy.ShardOf(namespace(topic), len(s.shards)) }
+
+func (s *server) partition(topic int, revision uint64) *partition {
+	return &partition{server: s, ring: s.shards[s.shardOf(topic)], topic: topic, created: revision, dir: s.PartitionDir(topic)}
 }
 
 func (s *server) add(p *partition) {
@@ -244,14 +272,14 @@ func (s *server) unusedNumber() (topic int) {
 	return topic
 }
 
-// create starts an empty log without regard to the segments that the directory may already have.
+// create adds a topic. It adopts the segments of a directory that names no earlier topic.
 func (s *server) create(topic int) error {
-	p := s.partition(topic)
-	err := p.makeDirs()
-	if err == nil {
-		err = errors.Join(p.begin(0), p.loadOffset())
-	}
-	if err != nil {
+	s.mu.Lock()
+	s.revision++
+	p := s.partition(topic, s.revision)
+	s.mu.Unlock()
+
+	if err := p.recover(); err != nil {
 		return err
 	}
 	s.add(p)
@@ -261,13 +289,11 @@ func (s *server) create(topic int) error {
 func (s *server) saveTopics() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	topics := map[int]uint64{}
+	saved := metadata{Revision: s.revision, Topics: map[int]uint64{}}
 	for topic, p := range s.topics {
-		p.mu.Lock()
-		topics[topic] = p.generation
-		p.mu.Unlock()
+		saved.Topics[topic] = p.created
 	}
-	b, err := json.Marshal(topics)
+	b, err := json.Marshal(saved)
 	if err != nil {
 		return err
 	}

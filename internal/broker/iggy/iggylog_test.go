@@ -47,7 +47,7 @@ func TestCompareMetadata(t *testing.T) {
 }
 
 func TestWhichFiles(t *testing.T) {
-	partition := []string{AnchorName(5), "offsets/consumers/1", "offsets/groups/2", purgeFile}
+	partition := []string{AnchorName(5), "offsets/consumers/1", "offsets/groups/2"}
 	metadata := []string{journalFile, snapshotFile}
 	all, dir := fstest.MapFS{}, t.TempDir()
 	for _, name := range slices.Concat(partition, metadata, []string{"superblock.a", "00000000000000000005.log", "prepares-1/x", "metadata/journal.wal.tmp"}) {
@@ -85,8 +85,8 @@ func FuzzBuildIndex(f *testing.F) {
 
 func TestUntestedFormat(t *testing.T) {
 	for want, files := range map[string]fstest.MapFS{
-		"":                          {journalFile: {}, "state/log": {}},
-		"Iggy 0.8 or earlier":       {"state/info": {}},
+		"":                          {journalFile: {}, formatFile: {Data: []byte(testedFormat + "\n")}},
+		"Iggy 0.9 or earlier":       {journalFile: {}, "state/log": {}},
 		`storage-format "A\x1b"`:    {formatFile: {Data: []byte("A\x1b\r\n")}},
 		`storage-format ""`:         {formatFile: {}},
 		"unreadable storage-format": {formatFile + "/x": {}},

@@ -2,7 +2,6 @@ package layout
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -49,7 +48,6 @@ type Broker struct {
 
 	sidecarSuffixes []string
 	indexSuffix     string
-	needsIndex      bool
 	anchorSuffix    string
 	topicNumbers    bool
 	closesFull      bool
@@ -75,21 +73,20 @@ type Broker struct {
 
 	// The broker's read behavior; the methods are in reads.go.
 
-	fetchTimeout     time.Duration      // 0 means 30 seconds
-	maxBlocked       func(cpus int) int // nil means 64
-	firstFetch       int64              // 0 means 64 KiB
-	firstResponse    int64              // 0 means firstFetch
-	readsOneByOne    bool
-	readsTopic       func(topic string) bool
-	firstTopic       string // the topic that the broker opens first, if any
-	servingFile      string
-	readsBeforeOpens bool
-	emptyAfterError  bool
-	usesRing         bool
-	servesClients    func(thread string) bool
-	checksSends      func(thread string) bool
-	givesUp          func(thread string) bool
-	bootRanges       func(index []byte, log io.ReaderAt, size int64) ([]Range, error)
+	fetchTimeout      time.Duration      // 0 means 30 seconds
+	maxBlocked        func(cpus int) int // nil means 64
+	firstFetch        int64              // 0 means 64 KiB
+	firstResponse     int64              // 0 means firstFetch
+	readsOneByOne     bool
+	readsTopic        func(topic string) bool
+	firstTopic        string // the topic that the broker opens first, if any
+	servingFile       string
+	readsAllAtStartup bool
+	emptyAfterError   bool
+	usesRing          bool
+	servesClients     func(thread string) bool
+	checksSends       func(thread string) bool
+	givesUp           func(thread string) bool
 }
 
 // ReadFile returns the content of a file in the root of the data directory, or fs.ErrNotExist if
@@ -217,10 +214,6 @@ func (b *Broker) Program() string { return b.program }
 // every startup, or "" if there is no such directory. The broker does not start if the removal
 // fails.
 func (b *Broker) WipedDir() string { return b.wipedDir }
-
-// NeedsIndex reports whether the broker refuses to start when a segment has no index file. Such a
-// broker rebuilds an empty index file.
-func (b *Broker) NeedsIndex() bool { return b.needsIndex }
 
 // EmptyAfterError reports whether the broker sends a consumer an empty response when a read fails.
 func (b *Broker) EmptyAfterError() bool { return b.emptyAfterError }

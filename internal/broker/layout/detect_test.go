@@ -129,9 +129,6 @@ func TestGenericConstants(t *testing.T) {
 	if r.Follows(9, 100, false) != "" || r.Follows(9, 9, false) != layout.Overlap {
 		t.Error("sealing")
 	}
-	if ranges, err := r.BootRanges(nil, nil, 1); ranges != nil || err != nil {
-		t.Error("boot ranges")
-	}
 	b, err := r.Bounds(layout.CheckpointsIn(files{}.read))
 	if err != nil || b.Evictable(layout.Partition{}, time.Time{}, 1<<60) != "" {
 		t.Error("bounds")

@@ -1,8 +1,6 @@
 package layout
 
 import (
-	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,27 +10,9 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-const (
-	pageSize = 4096
-	// firstWindow is the number of bytes that the kernel reads when a program reads the first page
-	// of a file.
-	firstWindow = 4 * pageSize
-	// readAheadReach bounds the kernel's read-ahead for any mount.read_ahead: read-ahead ends
-	// within this multiple of the bytes that the reader has passed. A window is at most 4 times the
-	// previous window, and entering a window starts the next: 1 + 4 + 16.
-	readAheadReach = 21
-	// iggyHeader is the size of a batch header, and iggyIndexEntry the size of an index entry, both
-	// in bytes.
-	iggyHeader     = 256
-	iggyIndexEntry = 24
-	// tailFraction limits the tail that stays local: the bytes after the last index entry are all
-	// kept if they are at most 1/tailFraction of the segment.
-	tailFraction = 256
-)
-
-// iggy describes Iggy 0.9. Partitions are at streams/STREAM/topics/TOPIC/partitions/N, and the
-// mount may be on the data directory or on its streams directory. No checkpoint restricts eviction,
-// because sealed segments contain only committed data.
+// iggy describes Iggy 0.10. Partitions are at streams/STREAM/topics/TOPIC/partitions/N, and the
+// mount may be on the data directory or on its streams directory. It has no bounds, because a segment
+// stays local for as long as the write-ahead log has a hard link to it.
 var iggy = Broker{
 	kind:     Iggy,
 	name:     "Iggy",
@@ -47,25 +27,24 @@ var iggy = Broker{
 	program:       "iggy-server",
 	wipedDir:      "runtime",
 
-	unmountedErrors: []string{`Error: Iggy(CannotRemoveRuntimeDirectory("%s/runtime"))`},
+	unmountedErrors: []string{"Cannot remove runtime directory, Path: %s/runtime"},
 
 	sidecarSuffixes: []string{".index"},
 	indexSuffix:     ".index",
 	anchorSuffix:    ".anchor",
 	topicNumbers:    true,
 	closesFull:      true,
-	needsIndex:      true,
 	noGaps:          true,
+	disqualifies:    disqualifiesIggy,
 
 	sizeSetting: "segment_size",
 
-	fetchTimeout:     9 * time.Second,
-	maxBlocked:       func(cpus int) int { return max(1, 4*cpus-1) },
-	servingFile:      "runtime/current_config.toml", // absent if only streams is mounted
-	readsBeforeOpens: true,
-	emptyAfterError:  true,
-	usesRing:         true,
-	bootRanges:       iggyBootRanges,
+	fetchTimeout:      9 * time.Second,
+	maxBlocked:        func(cpus int) int { return max(1, 4*cpus-1) },
+	servingFile:       "runtime/current_config.toml", // absent if only streams is mounted
+	readsAllAtStartup: true,
+	emptyAfterError:   true,
+	usesRing:          true,
 }
 
 // ownsIggyRoot recognizes a root with a streams directory, which may still be empty.
@@ -110,62 +89,10 @@ func classifyIggy(path string) (Partition, Reason) {
 	return p, ""
 }
 
-// iggyBootRanges returns the pages of the batch headers from the last complete index entry to the
-// end of the segment, which Iggy 0.9.0-edge.5 reads one by one at startup. Later versions read all
-// bytes from that entry on if the durability is "persisted", so the whole tail is returned if it is
-// small. The function fails if the index has no complete entry: Iggy then reads the whole segment.
-func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) {
-	index = index[:len(index)-len(index)%iggyIndexEntry]
-	if len(index) == 0 {
-		return nil, fmt.Errorf("%w: it is empty", segment.ErrIndex)
+// disqualifiesIggy recognizes the list of remote segments in a partition that Iggy tiers itself.
+func disqualifiesIggy(name string) Reason {
+	if name == "remote.chain" {
+		return TieredByBroker
 	}
-	starts, err := segment.Boundaries(index, size, segment.Iggy)
-	if err != nil {
-		return nil, err
-	}
-	from := starts[len(starts)-1]
-	reads := headerReads{size: size}
-	err = segment.Headers(log, from, size, segment.Iggy, func(b segment.Batch) error {
-		reads.add(b.Position)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	from &^= pageSize - 1
-	if size-from <= size/tailFraction {
-		return []Range{{Offset: from, Length: size - from}}, nil
-	}
-	return reads.ranges, nil
-}
-
-// headerReads collects the pages that the kernel may request while a program reads batch headers in
-// ascending order.
-type headerReads struct {
-	size   int64 // size of the segment
-	end    int64 // end of the last page so far that contains a header
-	ranges []Range
-}
-
-// add records the read of the header at pos. For an isolated header the kernel reads only the
-// header's pages. The kernel reads ahead if the header is in, or just after, pages that it has
-// already read.
-func (h *headerReads) add(pos int64) {
-	from := pos &^ (pageSize - 1)
-	to := (pos + iggyHeader + pageSize - 1) &^ (pageSize - 1)
-	if to == h.end {
-		return // the page is cached
-	}
-	h.end = to
-	if n := len(h.ranges); n > 0 {
-		// A read that ends on a page boundary counts as a read of the next page.
-		if last := &h.ranges[n-1]; from <= last.Offset+last.Length+pageSize {
-			last.Length = min(readAheadReach*(to-last.Offset), h.size-last.Offset)
-			return
-		}
-	}
-	if from == 0 {
-		to *= firstWindow / pageSize
-	}
-	h.ranges = append(h.ranges, Range{Offset: from, Length: min(to, h.size) - from})
+	return ""
 }

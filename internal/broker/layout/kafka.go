@@ -28,7 +28,7 @@ const (
 // under the partition's own name (ReplicaManager.checkpointHighWatermarks), and renames the directory
 // when the move completes (KIP-113).
 //
-// Kafka needs no bootRanges. Below the recovery point, where the evicted segments are, its startup
+// Below the recovery point, where the evicted segments are, Kafka's startup
 // reads only the beginning of an open transaction, which package volume finds in the producer snapshots.
 // See LogLoader.recoverLog and UnifiedLog.maybeIncrementFirstUnstableOffset.
 var kafkaRules = Broker{

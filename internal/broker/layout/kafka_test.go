@@ -278,9 +278,6 @@ func TestKafkaConstants(t *testing.T) {
 	if r.FetchTimeout() != 20*time.Second || r.MaxBlocked(1) != 4 || r.MaxBlocked(64) != 4 || !r.ReadsOneByOne() || r.FirstFetch() != 2<<20 || r.FirstResponse() != 1<<20 || r.QuietTime() != 0 {
 		t.Error("limits")
 	}
-	if ranges, err := r.BootRanges(nil, nil, 1<<20); ranges != nil || err != nil {
-		t.Error("boot ranges")
-	}
 	for topic, want := range map[string]bool{"__cluster_metadata": true, "__consumer_offsets": false, "t": false} {
 		if r.UsedFirst(part(topic, "0")) != want {
 			t.Errorf("%s: used first is not %v", topic, want)

@@ -1,6 +1,6 @@
 // Package layout contains the rules of each supported broker: how its directories and files are
 // named, which of them are tiered, which sidecar files a segment has, when a sealed segment may be
-// evicted, which bytes the broker reads at startup, and how long its reads may block.
+// evicted, and how long its reads may block.
 // docs/internals/extend.md explains how to add a broker.
 //
 // The package does no I/O. It obtains directory entries and checkpoint files through functions that
@@ -28,17 +28,18 @@ type Reason string
 
 // The reasons why a directory is not tiered, or a segment is not sealed or not evictable.
 const (
-	NotPartition  Reason = "not a partition"
-	InternalTopic Reason = "internal topic"
-	Deleted       Reason = "deleted"        // the broker is about to remove the directory
-	Future        Reason = "future"         // a moving replica of an unknown partition
-	Stray         Reason = "stray"          // a replica that is not assigned to this broker
-	Fenced        Reason = "fenced"         // a damaged partition that Iggy has set aside
-	Compaction    Reason = "compaction"     // the log cleaner rewrites the segments
-	RecoveryPoint Reason = "recovery point" // log recovery may read or truncate the segment
-	HighWatermark Reason = "high watermark" // not yet on all replicas, so truncation is possible
-	Gap           Reason = "offset gap"     // offsets are missing before the next segment
-	Overlap       Reason = "offset overlap" // offsets extend into the next segment
+	NotPartition   Reason = "not a partition"
+	InternalTopic  Reason = "internal topic"
+	Deleted        Reason = "deleted"              // the broker is about to remove the directory
+	Future         Reason = "future"               // a moving replica of an unknown partition
+	Stray          Reason = "stray"                // a replica that is not assigned to this broker
+	Fenced         Reason = "fenced"               // a damaged partition that Iggy has set aside
+	TieredByBroker Reason = "tiered by the broker" // the broker uploads and evicts the segments itself
+	Compaction     Reason = "compaction"           // the log cleaner rewrites the segments
+	RecoveryPoint  Reason = "recovery point"       // log recovery may read or truncate the segment
+	HighWatermark  Reason = "high watermark"       // not yet on all replicas, so truncation is possible
+	Gap            Reason = "offset gap"           // offsets are missing before the next segment
+	Overlap        Reason = "offset overlap"       // offsets extend into the next segment
 )
 
 // The errors of this package. Test for them with errors.Is.

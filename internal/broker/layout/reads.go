@@ -2,7 +2,6 @@ package layout
 
 import (
 	"cmp"
-	"io"
 	"slices"
 	"time"
 )
@@ -42,24 +41,8 @@ func (b *Broker) ReadsTopic(topic string) bool { return b.readsTopic != nil && b
 // loaded all logs and serves them, or "" if there is no such file.
 func (b *Broker) ServingFile() string { return b.servingFile }
 
-// ReadsBeforeOpens reports whether the broker, at startup, reads a segment before it opens the
-// segment for writing.
-func (b *Broker) ReadsBeforeOpens() bool { return b.readsBeforeOpens }
-
-// BootRanges returns the ranges of a sealed segment of size bytes that the broker reads at startup.
-// The ranges consist of whole pages, and are ascending and disjoint. log is the segment's backing
-// file, of which only batch headers are read. An index that contradicts the segment is an error,
-// because the broker would not start with that index.
-func (b *Broker) BootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) {
-	if b.bootRanges == nil {
-		return nil, nil
-	}
-	return b.bootRanges(index, log, size)
-}
-
-// HasBootRanges reports whether the broker reads sealed segments at startup, that is, whether
-// BootRanges can return any range.
-func (b *Broker) HasBootRanges() bool { return b.bootRanges != nil }
+// ReadsAllAtStartup reports whether the broker reads every segment completely before it serves.
+func (b *Broker) ReadsAllAtStartup() bool { return b.readsAllAtStartup }
 
 // ServesClients reports whether a thread of this name handles client requests. The name has the
 // same form as for [GivesUp].

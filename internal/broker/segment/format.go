@@ -8,7 +8,7 @@ type Format uint8
 // The supported formats. The zero Format is invalid.
 const (
 	Kafka   Format = iota + 1 // record batches, and legacy messages (magic 0 and 1)
-	Iggy                      // batches of message frames, as of Iggy 0.9
+	Iggy                      // batches of message frames
 	Generic                   // opaque bytes without batch boundaries
 )
 

@@ -10,10 +10,17 @@ import (
 
 const (
 	iggyHeaderSize  = 256
-	iggyProducer    = 52 // position of the flag that marks a batch from an idempotent producer
+	iggyFlags       = 52 // the position of the flags in a header
 	iggyFrameHeader = 48
 	iggyMaxBatch    = 64<<20 + iggyHeaderSize
 	iggyFrameWhole  = 64 << 10 // a frame up to this size is hashed in a single call
+)
+
+// These are the flags of a batch. A "placed" batch (2) is only in topics that Iggy tiers itself.
+const (
+	iggyProducer = 1 // the header names an idempotent producer
+	iggyLinked   = 4 // another cluster has written the batch
+	iggyAfterGap = 8 // a linked batch skips offsets, and the header has the first of them
 )
 
 // iggy is the format of Iggy's segments.
@@ -60,10 +67,11 @@ func parseIggy(h []byte) (Batch, error) {
 
 // iggyReservedZero reports whether the header bytes that no checksum covers are all zero.
 func iggyReservedZero(h []byte) bool {
-	if h[iggyProducer] == 1 {
-		return zeros(h[53:56]) && zeros(h[66:68]) && zeros(h[72:])
-	}
-	return zeros(h[iggyProducer:])
+	flags := h[iggyFlags]
+	isKnown := flags&^(iggyProducer|iggyLinked|iggyAfterGap) == 0 && flags&(iggyLinked|iggyAfterGap) != iggyAfterGap
+	return isKnown && zeros(h[53:56]) && zeros(h[66:68]) && zeros(h[80:]) &&
+		(flags&iggyProducer != 0 || zeros(h[56:72])) &&
+		(flags&iggyAfterGap != 0 || zeros(h[72:80]))
 }
 
 func zeros(b []byte) bool {
@@ -86,11 +94,18 @@ func (v *iggyVerifier) verify(w *window, b Batch) error {
 	want := binary.LittleEndian.Uint64(h[40:])
 	v.batch.Reset()
 	_, _ = v.batch.Write(h[:40])
-	_, _ = v.batch.Write(h[48:iggyProducer])
-	if h[iggyProducer] == 1 {
-		_, _ = v.batch.Write(h[iggyProducer:53])
+	_, _ = v.batch.Write(h[48:iggyFlags])
+	flags := h[iggyFlags]
+	if flags&iggyProducer != 0 {
+		_, _ = v.batch.Write([]byte{iggyProducer})
 		_, _ = v.batch.Write(h[56:66]) // id and epoch
 		_, _ = v.batch.Write(h[68:72]) // sequence
+	}
+	if flags&iggyLinked != 0 {
+		_, _ = v.batch.Write([]byte{flags &^ iggyProducer})
+	}
+	if flags&iggyAfterGap != 0 {
+		_, _ = v.batch.Write(h[72:80])
 	}
 	w.skip(iggyHeaderSize)
 	left := b.Size - iggyHeaderSize

@@ -166,6 +166,9 @@ func (r *Reporter) combine() status.Status {
 	s.IdleRules, s.IdleRuleWarnings = r.src.IdleRules()
 	s.ReloadError, s.PendingSettings = r.src.UnappliedSettings()
 	s.BrokerStarts = r.src.Volume.Cold.Startups()
+	if broker := r.src.Volume.Table.Broker(); broker != nil && broker.ReadsAllAtStartup() {
+		s.NextStartup = status.ForecastStartup(s.Bytes["remote"], r.src.Volume.Cold.StartupRate(), int64(r.src.Initial.Fetch.Bandwidth))
+	}
 	s.Today = r.samples.Today(r.requests())
 
 	s.Cache = r.src.Cache.Stats()

@@ -107,11 +107,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	case w.err != nil:
 		d.foundf(Unverified, at+bucket.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)
 	case w.index[0] != nil:
-		remedy := "stop the broker and delete the index: the broker rebuilds it"
-		if needsIndex(c.Rules) {
-			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`; do " +
-				"not delete the index, because the broker does not start without it"
-		}
+		const remedy = "stop the broker and delete the index: the broker rebuilds it"
 		d.foundf(BadIndex, at+bucket.IndexSuffix, remedy, "does not match its segment: %v", w.index[0])
 	}
 	return nil
@@ -215,10 +211,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	case seen.index[0] != nil:
 		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not match the segment: %v", stored.IndexKey(), seen.index[0])
 	case seen.index[1] != nil && c.stillReferenced(d, o):
-		remedy := "stop the broker, then restore the index from its object or delete the index"
-		if needsIndex(c.Rules) {
-			remedy = "stop the broker, unmount, and run `tierfs check --repair --from STORE DIR`"
-		}
+		const remedy = "stop the broker, then restore the index from its object or delete the index"
 		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), backing.RemoteSuffix)+bucket.IndexSuffix, remedy, "does not match its segment: %v", seen.index[1])
 	}
 	return nil

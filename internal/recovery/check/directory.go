@@ -112,10 +112,10 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 		}
 	}
 	c.checkFenced(l)
-	c.checkRequiredIndexes(l, fd)
 	if slices.Contains(c.removed, at) { // that finding explains the holes
 		return l, nil
 	}
+	c.checkIggyGaps(l, fd)
 	for _, start := range backing.Holes(c.Rules, at, backing.FileNames(entries)) {
 		if backing.ReadDamage(fd, backing.SegmentName(start)).IsRemoval() { // see checkMissing
 			continue
@@ -177,21 +177,19 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 }
 
 // checkIndex reports a remote segment that was uploaded with an index but has no local index. A
-// segment that the broker is deleting needs no index. For a broker that does not start without an
-// index, checkRequiredIndexes does this check instead.
+// segment that the broker is deleting needs no index.
 func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Marker) {
 	if _, rest, ok := segment.ParseBaseOffset(stem); !ok || rest != "" {
 		return
 	}
-	if c.Rules == nil || needsIndex(c.Rules) || c.Rules.IndexSuffix() == "" ||
-		rec.IndexSize == 0 || l.files[stem+c.Rules.IndexSuffix()] {
+	if c.Rules == nil || c.Rules.IndexSuffix() == "" || rec.IndexSize == 0 || l.files[stem+c.Rules.IndexSuffix()] {
 		return
 	}
 	var st unix.Stat_t
 	if _, why := c.Rules.Classify(l.path); why != "" || linux.Stat(fd, stem+c.Rules.IndexSuffix(), &st) == nil {
 		return
 	}
-	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair --from STORE DIR` to download the index from the store")
+	l.found(MissingIndex, at, "has no index file, which the broker has to rebuild from the whole segment", "unmount, and run `tierfs check --repair --from STORE DIR` to download the index from the store")
 }
 
 // unreadable reports a marker that cannot be read. remote is set for an N.remote file, and uploaded

@@ -22,6 +22,7 @@ const (
 	SetAside         Kind = "set-aside"         // a marker that a mount has set aside
 	DuplicateSegment Kind = "twice"             // a segment is both local and remote
 	Hole             Kind = "hole"              // an index without its segment
+	OffsetGap        Kind = "offset-gap"        // an Iggy partition lacks offsets between two segments
 	Changing         Kind = "changing"          // a marker disappeared during the check
 	BadMarker        Kind = "marker"            // the marker of a remote segment is damaged
 	BadUploaded      Kind = "uploaded-marker"   // the marker of a local segment is damaged
@@ -85,11 +86,11 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", ".tierfs may be older than the segments; restore its newest copy"},
 	SizeMismatch:     {"record a different size than their local segments have", "a program or a crash may have changed the segments; " + damageRemedy},
 
-	MissingIndex: {"have a missing or empty index file", "files may have been deleted, or the broker was started while the directory " +
-		"was unmounted. Kafka reads these segments in full at startup, and Iggy " +
-		"does not start; `tierfs check --repair --from STORE DIR` downloads or rebuilds the indexes"},
-	FencedPartition: {"have the segments of partitions that the broker has fenced", "the store may have been unreachable, or a file missing, at broker startup. Move the " +
-		"files back, never the directories; `tierfs check --all` prints the commands for each"},
+	MissingIndex: {"have no index file", "files may have been deleted, or the broker was started while the directory was unmounted. " +
+		"The broker has to read these segments in full; `tierfs check --repair --from STORE DIR` downloads the indexes"},
+	FencedPartition: {"have the segments of partitions that are set aside", "the broker could not load them, or a restore has moved them; " +
+		"`tierfs check --all` prints the commands for each"},
+	OffsetGap: {"lack offsets between two segments", "segments may have been deleted by hand; `tierfs check --all` prints the command for each gap"},
 
 	Gap:       {"have offsets without a usable copy in the store", "objects of other replicas may have been deleted; restore them from the bucket's earlier versions"},
 	Conflict:  {"have two conflicting logs in the store", "a copied disk or a clone may be using this store.prefix; unmount it, and remove it with `tierfs gc --from STORE VOLUME`"},

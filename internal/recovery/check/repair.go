@@ -303,7 +303,7 @@ func (r *repairer) repairFile(fd int, l *dirScan, f Finding) (done string, err e
 	case Hole:
 		return r.closeHole(fd, l, name)
 	case MissingIndex:
-		return r.restoreIndex(fd, name, needsIndex(r.Rules))
+		return r.fetchSidecars(fd, name, false)
 	}
 	return "", nil
 }

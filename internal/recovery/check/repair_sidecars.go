@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
@@ -34,9 +33,6 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 	index := r.Rules.IndexSuffix()
 	if err != nil || int64(len(files[index])) != rec.IndexSize {
 		return "", err
-	}
-	if needsIndex(r.Rules) && len(files[index]) < iggy.IndexEntry {
-		delete(files, index) // restoreIndex rebuilds it
 	}
 	var like unix.Stat_t
 	if err := linux.Stat(dir, name, &like); err != nil {
@@ -99,7 +95,7 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 }
 
 // repairIndex replaces an index that does not match its segment. The index of a local segment is
-// removed instead, unless the broker requires the file.
+// removed instead.
 func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
 	isRemote, errRemote := linux.Exists(dir, stem+backing.RemoteSuffix)
@@ -108,11 +104,9 @@ func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	case errRemote != nil || errLocal != nil:
 		return "", errors.Join(errRemote, errLocal)
 	case isRemote:
-		return r.restoreIndex(dir, stem+backing.RemoteSuffix, true)
+		return r.fetchSidecars(dir, stem+backing.RemoteSuffix, true)
 	case !isLocal:
 		return "", nil
-	case needsIndex(r.Rules):
-		return r.restoreIndex(dir, stem+bucket.LogSuffix, true)
 	}
 	unlink := func() error { return durable.Unlink(dir, index) }
 	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", unlink)

@@ -10,8 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/backing"
-	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/objstore"
 )
@@ -115,14 +113,9 @@ func readSegments(ctx context.Context, l *catalog.Reader) error {
 	g.SetLimit(predictReaders)
 	for i, s := range l.Segments {
 		g.Go(func() error {
-			sidecars, err := l.Sidecars(ctx, i)
-			switch {
-			case err != nil:
-				return err
-			case s.Copies[0].NeedsDownload():
+			_, err := l.Sidecars(ctx, i)
+			if err == nil && s.Copies[0].NeedsDownload() {
 				return l.Read(ctx, s, discard)
-			case l.Layout == layout.Iggy:
-				_, err = l.StartFile(ctx, s, s.Copies[0].Marker, sidecars[bucket.IndexSuffix])
 			}
 			return err
 		})
@@ -149,7 +142,7 @@ func (k kafkaRules) predictRoot(seeded map[string]uint64) error {
 }
 
 func (b *iggyRules) predictSeed(_ context.Context, l *catalog.Reader) error {
-	if b.unknown(l.Log) && len(l.Segments) > 0 {
+	if b.setsAside(l) && len(l.Segments) > 0 {
 		name, err := b.asideName(l.Name)
 		if err != nil {
 			return err

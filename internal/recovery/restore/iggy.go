@@ -8,18 +8,14 @@ import (
 	"path"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/broker/layout"
-	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/linux"
-	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
@@ -31,10 +27,8 @@ type iggyRules struct {
 	// [iggyRules.CompareMetadata] for that metadata and the store's.
 	hasMetadata bool
 	order       int
+	inCluster   bool
 }
-
-// startFetchers is the number of start files of one partition that are built concurrently.
-const startFetchers = 16
 
 func newIggy(r *run) (rules, error) {
 	if r.BrokerOnly || len(r.TopicIDs) > 0 {
@@ -49,7 +43,9 @@ func newIggy(r *run) (rules, error) {
 	}
 	b.hasMetadata = len(local) > 0
 	b.order = iggy.CompareMetadata(local, b.metadata)
-	return b, errors.Join(err, r.findUnknown(layout.Iggy, b.keepsNewerMetadata()))
+	err = errors.Join(err, r.findUnknown(layout.Iggy, b.keepsNewerMetadata()))
+	b.detectCluster()
+	return b, err
 }
 
 // writesMetadata reports whether the store's metadata is written to the directory.
@@ -66,16 +62,25 @@ func (b *iggyRules) accepts(kind catalog.Kind) bool {
 	return b.Gaps != RefuseGaps && (kind == catalog.Gap || kind == catalog.Conflict)
 }
 
-// finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
+// finalize also keeps an empty partition, which needs its revision and its consumer offsets.
 func (b *iggyRules) finalize(_ context.Context, l *catalog.Reader) (bool, error) {
+	if tieredByIggy(l) {
+		return false, nil
+	}
 	l.StartAfterGaps()
 	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
 		return false, nil
 	}
-	if b.unknown(l.Log) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
+	if b.setsAside(l) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
 		l.StartAtZero()
 	}
 	return l.Iggy.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
+}
+
+// tieredByIggy reports whether the server tiers a partition itself. A restore leaves such a partition alone, because
+// an empty log would contradict the server's own remote segments.
+func tieredByIggy(l *catalog.Reader) bool {
+	return l.Iggy.Listed != nil && l.Iggy.Listed.TieredByBroker
 }
 
 // ownsUnknown is strict, because the server deletes a directory that has the created.revision of an
@@ -92,25 +97,10 @@ func (b *iggyRules) ownsUnknown(l *catalog.Reader) bool {
 	return len(b.metadata) > 0 || l.Iggy.Listed.FirstTimestamp != 0 || len(l.Segments) == 0
 }
 
-// noteOmitted names the server's files that no restore from this manifest brings back.
-func (b *iggyRules) noteOmitted() {
-	b.note("the partitions' consensus state is not restored (superblock.*, prepares-*, .install-* and %s/), "+
-		"because it describes messages that may not be in the store", iggy.InitializationDir)
-	if len(b.journal.Planned) > 0 && !b.Absent && linux.Stat(b.Root, iggy.InitializationDir, new(unix.Stat_t)) == nil {
-		b.note("a single server does not serve the restored partitions until you move %s/ out of the directory; "+
-			"in a cluster, leave it, and the node copies them from the other nodes", iggy.InitializationDir)
-	}
-	if b.volume.Unknown == nil && !b.inUse() {
-		b.note("no manifest records the server's other files. Iggy 0.10 does not start without " +
-			"storage-format: copy that file from a server of the version that wrote the data")
-	}
-}
-
 func (b *iggyRules) advise(context.Context) {
 	if !b.restoresPartitions() {
 		return
 	}
-	const purges = "Copy each partition's purge.gen too, or the server purges every previously purged topic again"
 	switch {
 	case b.keepsNewerMetadata():
 		b.note("the directory's metadata is newer than the copy in the store, so it is kept, and no partition is added or removed")
@@ -120,22 +110,27 @@ func (b *iggyRules) advise(context.Context) {
 	case len(b.metadata) > 0:
 		b.note("the streams, topics, users and consumer offsets come from the volume's last manifest")
 	case b.volume.ListsIggy():
-		b.warnFirst("the server's metadata is not in the store, because it was outside the mounted directory. Start the server only with metadata that has these topics and their purges")
+		b.warnFirst("the server's metadata is not in the store, because it was outside the mounted directory. " +
+			"Start the server only with metadata that has these topics. Unless it is a node of a cluster, remove " + iggy.InitializationDir + "/ from its data directory first")
 	case b.hasMetadata:
 		b.warnFirst("the store has no copy of the server's metadata, so the directory keeps its " +
-			"own. If topics were created, purged or deleted since, copy metadata/snapshot.bin " +
-			"and metadata/journal.wal from a stopped node that has those changes. " + purges)
+			"own. If topics were created or deleted since, copy metadata/snapshot.bin " +
+			"and metadata/journal.wal from a stopped node that has those changes")
 	default:
 		b.result.NoMetadata = true
 		b.warnFirst("the store has no copy of the server's metadata: the volume's manifest is lost, or an older tierfs wrote it. After the mount, and before the server starts, " +
-			"copy metadata/ from a backup, or metadata/snapshot.bin and metadata/journal.wal from a stopped node of the cluster. " + purges)
+			"copy metadata/ from a backup, or metadata/snapshot.bin and metadata/journal.wal from a stopped node of the cluster")
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.local)) {
 		if b.deleted(name) {
 			b.note("%s is removed: the server had deleted it by the time of the volume's last manifest", name)
 		}
 	}
-	b.noteOmitted()
+	if b.volume.Unknown == nil && !b.inUse() {
+		b.note("no manifest records the server's other files. Iggy 0.10 does not start without " +
+			"storage-format: copy that file from a server of the version that wrote the data")
+	}
+	b.adviseOnCluster()
 	if b.As != "" {
 		b.note("the server of a clone must not be able to reach the original's cluster: it has the same replica id")
 	}
@@ -152,7 +147,7 @@ func (b *iggyRules) seed(ctx context.Context, l *catalog.Reader, m *bucket.Manif
 	}
 	defer unix.Close(o.Parent)
 	dirs := iggy.OffsetDirs()
-	if b.unknown(l.Log) && len(l.Segments) > 0 {
+	if b.setsAside(l) && len(l.Segments) > 0 {
 		m.Path, err = b.asideName(l.Name)
 		if err != nil {
 			return err
@@ -167,7 +162,7 @@ func (b *iggyRules) seed(ctx context.Context, l *catalog.Reader, m *bucket.Manif
 		if err := b.writeUnknownOf(l, dir); err != nil {
 			return err
 		}
-		return writeStartFiles(ctx, dir, l, m, o)
+		return b.markMissing(l, dir)
 	}
 	return seed.Partition(ctx, m, o)
 }
@@ -200,34 +195,10 @@ func (b *iggyRules) partitionFiles(l *catalog.Log) (files map[string][]byte, err
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		start, anchor := iggy.AnchorOf(name)
 		strayAnchor := anchor && !hasSegment(l, start)
-		return !iggy.IsPartitionFile(name) || len(content) == 0 || strayAnchor
+		isValid := iggy.IsPartitionFile(name) || manifest.ValidUnknown(b.unknownFiles.broker, l.Name, name)
+		return !isValid || len(content) == 0 || strayAnchor
 	})
 	return files, err
-}
-
-// writeStartFiles saves the pages that the server reads at startup, so that the server can start
-// while the store is unreachable.
-func writeStartFiles(ctx context.Context, dir int, l *catalog.Reader, m *bucket.Manifest, o seed.Options) error {
-	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
-	g.SetLimit(startFetchers)
-	for i, s := range l.Segments {
-		if o.Local[i] != nil {
-			continue
-		}
-		g.Go(func() error {
-			index, err := durable.ReadFile(dir, segment.FormatBaseOffset(s.Start)+bucket.IndexSuffix, remote.MaxSidecarSize)
-			if err != nil {
-				return err
-			}
-			content, err := l.StartFile(ctx, s, m.Records[i], index)
-			if content == nil {
-				return err
-			}
-			name, _ := backing.StartName(backing.SegmentName(s.Start))
-			return durable.WriteFile(dir, name, content, 0o644)
-		})
-	}
-	return g.Wait()
 }
 
 func (b *iggyRules) writeRoot() error {
@@ -247,13 +218,16 @@ func (b *iggyRules) writeRoot() error {
 			return err
 		}
 	}
+	if err := b.Step.Do("root:consensus", b.forgetInitialization); err != nil {
+		return err
+	}
 	if !b.inUse() {
 		return nil
 	}
 	return b.Step.Do("root:deleted", b.updateLocal)
 }
 
-// reportNotUploaded reports where each restored log ends.
+// reportNotUploaded reports where each restored log ends, and which logs tierfs has never uploaded.
 func (b *iggyRules) reportNotUploaded() {
 	for name, planned := range b.journal.Planned {
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
@@ -263,6 +237,13 @@ func (b *iggyRules) reportNotUploaded() {
 			b.result.Lost = append(b.result.Lost, f.String())
 		}
 		b.result.Findings = append(b.result.Findings, f)
+	}
+	for _, name := range b.volume.TieredByIggy() {
+		if _, local := b.local[name]; !local {
+			f := catalog.PartitionFinding(catalog.NotUploaded, name, "not restored, because Iggy tiers this topic itself")
+			b.result.Lost = append(b.result.Lost, f.String())
+			b.result.Findings = append(b.result.Findings, f)
+		}
 	}
 	slices.Sort(b.result.Lost)
 }

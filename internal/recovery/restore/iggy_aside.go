@@ -26,6 +26,13 @@ func (b *iggyRules) unknown(l *catalog.Log) bool {
 	return l.Iggy.CreatedAfter != 0 && !b.keepsNewerMetadata()
 }
 
+// setsAside reports whether the server must not find a log in its partition. A node of a cluster would exit
+// over a log that is not marked as missing, and the mark needs the revision.
+func (b *iggyRules) setsAside(l *catalog.Reader) bool {
+	_, hasRevision := b.revisionOf(l)
+	return b.unknown(l.Log) || (b.hasPeers(l) && !hasRevision)
+}
+
 // asideName returns the first name of a fenced directory that is unused for a partition.
 func (b *iggyRules) asideName(partition string) (string, error) {
 	for n := 0; ; n++ {
@@ -49,7 +56,7 @@ func setAside(staging int) map[string]string {
 func (b *iggyRules) reportAside(aside map[string]string) {
 	for partition, at := range aside {
 		b.journal.Findings = append(b.journal.Findings, catalog.PartitionFinding(catalog.Stray, partition,
-			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+
+			"the segments are in %s, because the server might overwrite or reject them in the partition. To serve them, "+
 				"create the topic or partition again with the same number if the server lacks it, and follow the instructions of `tierfs check`", at))
 	}
 }

@@ -24,11 +24,11 @@ type span struct {
 	since, until int64
 }
 
-// compareLocal treats a local log as absent if it ends before the store's log begins. Such a log
-// was purged, its topic was recreated, or retention has deleted all of it.
+// compareLocal treats a local log as absent if it ends before the store's log begins. Its topic
+// was recreated, or retention has deleted all of it.
 func (b *iggyRules) compareLocal(l *catalog.Reader) (*localLog, error) {
 	active, ok := b.local[l.Name]
-	if !ok {
+	if !ok || tieredByIggy(l) {
 		return nil, nil
 	}
 	s, err := b.spanOf(l.Name, active)
@@ -36,7 +36,7 @@ func (b *iggyRules) compareLocal(l *catalog.Reader) (*localLog, error) {
 		return nil, err
 	}
 	local := &localLog{first: s.first, end: s.end, ahead: l.Next <= s.end, sealed: l.Watermark}
-	// A log that looked empty may have had messages in the page cache. A purge would have changed
+	// A log that looked empty may have had messages in the page cache. A new topic would have changed
 	// the metadata.
 	unflushed := b.order == 0 && l.Iggy.Listed != nil && l.Iggy.Listed.FirstTimestamp == 0 && l.Next <= active
 	switch {

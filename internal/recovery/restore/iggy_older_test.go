@@ -114,7 +114,7 @@ func TestIggyCompletedAfterMount(t *testing.T) {
 	n.create(iggyOther)
 	n.upload(iggyPartition, 1)
 	n.describe(false)
-	n.purge(iggyPartition)
+	n.restart(iggyPartition)
 	n.upload(iggyPartition, 2)
 	n.create(created)
 	n.upload(created, 2)

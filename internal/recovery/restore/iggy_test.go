@@ -26,9 +26,9 @@ func TestIggyScenarios(t *testing.T) {
 	const at = iggyPartition
 	for name, scenario := range map[string]func(n *node){
 		"uploads after the manifest":       func(n *node) { n.describe(false); n.upload(at, 2) },
-		"purged":                           func(n *node) { n.describe(false); n.purge(at); n.describe(false) },
-		"purged, then a shorter log":       func(n *node) { n.purge(at); n.upload(at, 1); n.describe(false) },
-		"purged, uploads after that":       func(n *node) { n.describe(false); n.purge(at); n.describe(false); n.upload(at, 2) },
+		"restarted":                        func(n *node) { n.describe(false); n.restart(at); n.describe(false) },
+		"restarted, then a shorter log":    func(n *node) { n.restart(at); n.upload(at, 1); n.describe(false) },
+		"restarted, uploads after that":    func(n *node) { n.describe(false); n.restart(at); n.describe(false); n.upload(at, 2) },
 		"topic number reused":              func(n *node) { n.describe(false); n.create(at); n.upload(at, 1); n.describe(false) },
 		"topic number reused, still empty": func(n *node) { n.describe(false); n.create(at); n.describe(false) },
 		"topic deleted": func(n *node) {
@@ -91,7 +91,7 @@ func TestIggyScenarios(t *testing.T) {
 // deleted messages do not come back either way.
 func TestIggyChangedAfterManifest(t *testing.T) {
 	for name, change := range map[string]func(n *node) string{
-		"purged":    func(n *node) string { n.purge(iggyPartition); return iggyPartition },
+		"restarted": func(n *node) string { n.restart(iggyPartition); return iggyPartition },
 		"recreated": func(n *node) string { n.create(iggyPartition); return iggyPartition },
 		"created": func(n *node) string {
 			n.create("streams/0/topics/3/partitions/0")
@@ -130,13 +130,10 @@ func TestIggyChangedAfterManifest(t *testing.T) {
 	}
 }
 
-// Iggy fences a log with a gap, so the restored log is the part before it or after it.
+// Iggy refuses a log with a gap, so the restored log is the part before it or after it.
 func TestIggyGap(t *testing.T) {
 	for name, damage := range map[string]func(n *node){
 		"missing": func(n *node) { n.remove(n.key(iggyPartition, 1, ".log")) },
-		"damaged": func(n *node) {
-			n.Object(n.key(iggyPartition, 1, ".log"), make([]byte, n.logs[iggyPartition].records[1].Size), nil)
-		},
 		"no anchor": func(n *node) {
 			n.remove(n.key(iggyPartition, 1, ".log"))
 			l := n.logs[iggyPartition]
@@ -213,21 +210,21 @@ func TestIggyReleased(t *testing.T) {
 	for _, manifests := range []bool{true, false} {
 		n, dir := newNode(t), t.TempDir()
 		n.upload(iggyPartition, 3)
-		n.purge(iggyPartition)
+		n.restart(iggyPartition)
 		n.upload(iggyPartition, 1)
 		if manifests {
 			n.describe(true)
 		}
 		n.upload(iggyPartition, 1)
 		got, err := Run(t.Context(), n.options(t, dir))
-		if !errors.Is(err, ErrIncomplete) || !got.NoMetadata || !strings.Contains(got.Notes[0], "purge.gen") {
+		if !errors.Is(err, ErrIncomplete) || !got.NoMetadata || !strings.Contains(got.Notes[0], "copy metadata/") {
 			t.Errorf("%+v, %v", got, err)
 		}
 		n.want(t, dir, iggyPartition, n.logs[iggyPartition].records, 2*perSegment)
 	}
 }
 
-// --older changes nothing in a directory that was purged after the last manifest.
+// --older changes nothing in a directory whose offsets restarted after the last manifest.
 func TestIggyNewerDirectoryStays(t *testing.T) {
 	n, dir := newNode(t), t.TempDir()
 	n.describe(false)
@@ -236,7 +233,7 @@ func TestIggyNewerDirectoryStays(t *testing.T) {
 	n.create(iggyOther)
 	n.upload(iggyPartition, 2)
 	n.describe(false)
-	n.purge(iggyPartition)
+	n.restart(iggyPartition)
 	err := errors.Join(os.WriteFile(filepath.Join(dir, "metadata/journal.wal"), n.journal(), 0o644),
 		os.WriteFile(filepath.Join(dir, iggyPartition, backing.SegmentName(0)), segmenttest.IggyBatch(0, n.tick(), [][]byte{{1}}), 0o644))
 	if err != nil {

@@ -67,8 +67,9 @@ func (n *node) create(at string) {
 	n.logs[at] = &nodeLog{inc: marker.NewIncarnation(), files: map[string][]byte{}}
 }
 
-// purge leaves the objects in the store, as the delete grace period does.
-func (n *node) purge(at string) {
+// restart empties a log, and leaves its objects in the store, as the delete grace period does. Its file purge.gen is
+// one that manifests of 0.10.0 can have.
+func (n *node) restart(at string) {
 	n.revision++
 	l := n.logs[at]
 	l.records, l.next, l.files = nil, 0, map[string][]byte{"purge.gen": {byte(n.revision)}}
@@ -176,7 +177,7 @@ func (n *node) want(t *testing.T, dir, at string, markers bucket.Markers, next u
 			want = append(want, stem+".index", stem+".log")
 			continue
 		}
-		want = append(want, backing.StartPrefix+stem, stem+".index", stem+".remote")
+		want = append(want, stem+".index", stem+".remote")
 		if have, err := marker.Read(open(t, filepath.Join(dir, at)), stem+".remote"); err != nil || have.LogHash != rec.LogHash {
 			t.Errorf("%s/%s has other messages: %v", at, stem, err)
 		}

@@ -122,7 +122,7 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 		case ok:
 			r.registry[inc] = reg
 		case !r.Older || !identified || reg.Layout != layout.Iggy:
-			// otherwise the topic has since been deleted or purged
+			// otherwise the topic has since been deleted
 			missing++
 			one = at
 		}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
@@ -19,10 +20,15 @@ type unknownByPartition = map[string]bucket.UnknownFiles
 // setUnknown adds unknown files to the volume's stored manifest.
 func setUnknown(t *testing.T, b *catalogtest.Bucket, files unknownByPartition) {
 	t.Helper()
+	editManifest(t, b, func(m *bucket.VolumeManifest) { m.Unknown = files })
+}
+
+func editManifest(t *testing.T, b *catalogtest.Bucket, edit func(*bucket.VolumeManifest)) {
+	t.Helper()
 	key := bucket.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume)
 	info, errHead := b.Head(t.Context(), key)
 	m, errRead := bucket.ReadManifest[bucket.VolumeManifest](t.Context(), bucket.Plain(b), info)
-	m.Unknown = files
+	edit(&m)
 	encoded, err := bucket.EncodeManifest(m)
 	if err := errors.Join(errHead, errRead, err); err != nil {
 		t.Fatal(err)
@@ -95,13 +101,104 @@ func TestUnknownFilesOfIggy(t *testing.T) {
 	n.create(iggyPartition)
 	n.upload(iggyPartition, 1)
 	n.describe(false)
-	if err := os.Mkdir(filepath.Join(dir, "partition-initialization"), 0o755); err != nil {
+	wantOmitted(t, mustRun(t, o), dir, iggyPartition, "created.revision")
+}
+
+// A node of a cluster copies its partitions from its peers, unless they have one replica. No server finds a record that
+// a restored partition has had a write-ahead log, or an epoch for which it would discard the partition.
+func TestConsensusFilesOfIggy(t *testing.T) {
+	const record = "partition-initialization/1048576/created.revision" // of iggyPartition
+	for name, c := range map[string]struct{ inCluster, oneReplica, wantMissing bool }{
+		"a single server": {false, true, false},
+		"three replicas":  {true, false, true},
+		"one replica":     {true, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, dir := newNode(t), t.TempDir()
+			describe := func() {
+				n.describeWithUnknown("revision")
+				editManifest(t, n.Bucket, func(m *bucket.VolumeManifest) {
+					state := m.Logs[iggyPartition]
+					state.OneReplica = c.oneReplica
+					m.Logs[iggyPartition] = state
+					if c.inCluster {
+						m.Unknown["."]["storage.epoch"] = bucket.UnknownFile{Content: []byte("12345678"), Mode: 0o644}
+					}
+				})
+			}
+			n.upload(iggyPartition, 1)
+			describe()
+			o := n.options(t, dir)
+			mustRun(t, o)
+
+			if err := os.CopyFS(dir, fstest.MapFS{record: {}}); err != nil {
+				t.Fatal(err)
+			}
+			n.upload(iggyPartition, 1)
+			describe()
+			o.Older = true
+			mustRun(t, o)
+
+			read := func(name string) string {
+				content, _ := os.ReadFile(filepath.Join(dir, name))
+				return string(content)
+			}
+			if got := read(iggyPartition + "/materialization.missing"); (got == "revision") != c.wantMissing {
+				t.Errorf("materialization.missing has %q", got)
+			}
+			if got := read("storage.epoch"); (got == string(make([]byte, 8))) != c.inCluster {
+				t.Errorf("storage.epoch has %q", got)
+			}
+			if _, err := os.Stat(filepath.Join(dir, record)); err == nil {
+				t.Error("the initialization record remains")
+			}
+		})
+	}
+}
+
+// A node of a cluster would exit over a log that cannot be marked as missing.
+func TestIggyNodeWithoutRevision(t *testing.T) {
+	n, dir := newNode(t), t.TempDir()
+	n.upload(iggyPartition, 1)
+	n.describe(false)
+	setUnknown(t, n.Bucket, unknownByPartition{".": {"storage.epoch": privateFile("12345678")}})
+	mustRun(t, n.options(t, dir))
+
+	for name, want := range map[string]bool{iggyPartition: false, iggyPartition + ".fenced.0": true} {
+		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) != want {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// A restore neither creates nor replaces a partition that Iggy tiers itself.
+func TestPartitionThatIggyTiers(t *testing.T) {
+	n, dir := newNode(t), t.TempDir()
+	describe := func() {
+		n.describe(false)
+		editManifest(t, n.Bucket, func(m *bucket.VolumeManifest) {
+			m.Logs[iggyOther] = bucket.LogState{Start: 500, Active: 600, FirstTimestamp: n.tick().UnixMicro(), TieredByBroker: true}
+		})
+	}
+	n.upload(iggyPartition, 1)
+	describe()
+	o := n.options(t, dir)
+	r := mustRun(t, o)
+	if _, err := os.Stat(filepath.Join(dir, iggyOther)); err == nil || !strings.Contains(strings.Join(r.Lost, "\n"), "Iggy tiers this topic itself") {
+		t.Errorf("the partition: %v; the report: %q", err, r.Lost)
+	}
+
+	own := fstest.MapFS{"remote.chain": {}, "00000000000000000100.log": {}}
+	if err := os.CopyFS(filepath.Join(dir, iggyOther), own); err != nil {
 		t.Fatal(err)
 	}
-	got := mustRun(t, o)
-	wantOmitted(t, got, dir, iggyPartition, "created.revision")
-	if !strings.Contains(strings.Join(got.Notes, "\n"), "move partition-initialization/") {
-		t.Errorf("the notes are %q", got.Notes)
+	describe()
+	o.Older = true
+	mustRun(t, o)
+	for name := range own {
+		if _, err := os.Stat(filepath.Join(dir, iggyOther, name)); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

@@ -26,16 +26,16 @@ func (b *Builder) addIggyPartition(m *bucket.VolumeManifest, p Snapshot, snapsho
 		return nil
 	}
 	opened := failure == nil
-	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
-	// bring the purged messages back. The opposite combination only makes the server purge again.
 	var state bucket.LogState
 	if opened {
 		defer unix.Close(dir)
 		state.Files, failure = iggy.PartitionFiles(dir)
+		state.OneReplica = iggy.HasOneReplica(dir)
 	}
 	now := snapshot()
 	state.Start = now.Oldest
 	state.Active = now.Active
+	state.TieredByBroker = now.State.Never == layout.TieredByBroker
 	// The first segment may be damaged, or retention may have just removed it. A later timestamp is
 	// better than 0, for which a restore ignores all uploads.
 	for s := range now.Segments {
@@ -57,7 +57,7 @@ func (b *Builder) addIggyPartition(m *bucket.VolumeManifest, p Snapshot, snapsho
 // omitChangedRevisions leaves out the revision of each partition that was recreated while the manifest
 // was built. The server deletes a directory whose revision is older than that in its metadata.
 func (b *Builder) omitChangedRevisions(m *bucket.VolumeManifest) {
-	const name = "created.revision"
+	const name = iggy.RevisionFile
 	for partition, files := range m.Unknown {
 		if files[name].Content == nil {
 			continue

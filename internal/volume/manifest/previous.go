@@ -1,11 +1,13 @@
 package manifest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"github.com/tierfs/tierfs/internal/broker/iggy"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -41,7 +43,7 @@ func (b *Builder) Resume(ctx context.Context) (*bucket.VolumeManifest, error) {
 
 // carryOver gives each file of an Iggy partition whose content the disk does not show its content in
 // the previous manifest. The server truncates a consumer's offset file before each write. Without an
-// unreadable purge.gen, it would purge a restored partition again.
+// unreadable anchor, it would refuse a restored partition.
 func carryOver(m, previous *bucket.VolumeManifest) {
 	for at, state := range m.Logs {
 		unreadable := m.Unknown[at]["*"].Omitted != ""
@@ -51,6 +53,11 @@ func carryOver(m, previous *bucket.VolumeManifest) {
 		})
 		if unreadable {
 			state.FirstTimestamp = cmp.Or(state.FirstTimestamp, previous.Logs[at].FirstTimestamp)
+		}
+
+		// A restored partition has no superblock until the server has started.
+		if bytes.Equal(m.Unknown[at][iggy.RevisionFile].Content, previous.Unknown[at][iggy.RevisionFile].Content) {
+			state.OneReplica = state.OneReplica || previous.Logs[at].OneReplica
 		}
 		m.Logs[at] = state
 	}

@@ -20,3 +20,20 @@ func TestTruncatedOffsetFile(t *testing.T) {
 		}
 	}
 }
+
+// A restored partition has no superblock, and still has one replica unless its topic was recreated.
+func TestOneReplicaAfterARestore(t *testing.T) {
+	describe := func(revision string, oneReplica bool) *bucket.VolumeManifest {
+		return &bucket.VolumeManifest{
+			Logs:    map[string]bucket.LogState{"p": {OneReplica: oneReplica}},
+			Unknown: map[string]bucket.UnknownFiles{"p": {"created.revision": {Content: []byte(revision)}}},
+		}
+	}
+	for revision, want := range map[string]bool{"same": true, "later": false} {
+		manifest := describe(revision, false)
+		carryOver(manifest, describe("same", true))
+		if manifest.Logs["p"].OneReplica != want {
+			t.Errorf("with the %s revision: got %v", revision, !want)
+		}
+	}
+}

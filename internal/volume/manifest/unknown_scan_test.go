@@ -82,7 +82,7 @@ func TestIggy(t *testing.T) {
 		d := newDirectory(t, layout.Iggy)
 		d.write(".", "runtime/x logs/x metadata/journal.wal storage-format.tmp .tierfs/volume lost+found/x", "known")
 		d.write("partition-initialization/7", "created.revision", "known")
-		d.write(at, "purge.gen superblock.a prepares-1/x .install-backup/x offsets/groups/1 .tierfs-partition", "known")
+		d.write(at, "materialization.missing superblock.a prepares-1/x .install-backup/x offsets/groups/1 .tierfs-partition", "known")
 		for _, suffix := range []string{".log", ".index", ".anchor", ".remote", ".index.staging"} {
 			d.write(at, base+suffix, "known")
 		}

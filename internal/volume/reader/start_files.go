@@ -21,10 +21,9 @@ import (
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
-// Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
-// as lost. An eviction saves these parts in a start file next to the segment (see
-// [backing.NewStartFile]), so that the broker can start without the store. Kafka needs them only
-// for open transactions; see start_transactions.go.
+// Kafka reads a few pages of a sealed segment at startup if a transaction is open in it; see
+// start_transactions.go. An eviction saves these pages in a start file next to the segment (see
+// [backing.NewStartFile]), so that the broker can start without the store.
 
 // StartFiles keeps the start files in step with the names of their segments, and serves reads from
 // them. Without its start file a segment is read from the store, so failures are only logged.
@@ -67,11 +66,7 @@ func (s *StartFiles) ranges(dir int, rec marker.Marker, log io.ReaderAt, offsets
 		return nil, nil, err
 	}
 
-	if broker.HasBootRanges() {
-		ranges, err = broker.BootRanges(index, log, rec.Size)
-	} else {
-		ranges, err = lookupRanges(index, log, rec, offsets)
-	}
+	ranges, err = lookupRanges(index, log, rec, offsets)
 	return index, ranges, err
 }
 
@@ -113,16 +108,6 @@ func verifyBatches(part *io.SectionReader, rec marker.Marker, format segment.For
 		return fmt.Errorf("%w: the offsets %d to %d are not those of the segment", segment.ErrOrder, base, summary.End)
 	}
 	return err
-}
-
-// HasStartFile reports whether the file with this backing name is a valid start file of an upload.
-func HasStartFile(dir int, name string, rec marker.Marker) bool {
-	f, err := openStartFile(dir, name, rec)
-	if err != nil {
-		return false
-	}
-	f.close()
-	return true
 }
 
 // noIndexInterval is the minimum time between two messages of WarnNoIndex.

@@ -67,3 +67,18 @@ func IggySeal(b []byte) {
 	}
 	le.PutUint64(b[40:], xxh3.Hash(sums))
 }
+
+// IggyRecord returns the record of Iggy's write-ahead log for a batch in the segment with a base offset. op is the
+// number of the operation, and commit that of the last committed one.
+func IggyRecord(op, commit, segment uint64) []byte {
+	const prefix, header, location = 32, 256, 32
+	le := binary.LittleEndian
+	b := make([]byte, 4096)
+	le.PutUint32(b, header+location)
+	le.PutUint32(b[4:], 1) // the batch is in a segment
+	le.PutUint64(b[prefix+176:], op)
+	le.PutUint64(b[prefix+184:], commit)
+	le.PutUint64(b[prefix+header+8:], segment)
+	le.PutUint64(b[16:], xxh3.Hash(b[:prefix+header+location]))
+	return b
+}
