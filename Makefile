@@ -242,11 +242,11 @@ status-page: build/kafka/classes.stamp build/versitygw
 
 # The default benchmarks, in less than 15 minutes, as a Markdown table on stdout. GROUPS=a,b or
 # GROUPS=all selects others, and BENCHFLAGS=-help lists them. GROUPS must follow the word make,
-# because bash does not export a variable of that name. JUICEFS, GEESEFS and MOUNTPOINT_S3 name the
-# binaries of further programs to compare with. See docs/reference/benchmarks.md.
+# because bash does not export a variable of that name. JUICEFS, GEESEFS, MOUNTPOINT_S3 and IGGY_SERVER
+# name the binaries of further programs. See docs/reference/benchmarks.md.
 bench: build/rclone.stamp setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' \
-		-juicefs '$(JUICEFS)' -geesefs '$(GEESEFS)' -mountpoint-s3 '$(MOUNTPOINT_S3)' $(BENCHFLAGS)
+		-juicefs '$(JUICEFS)' -geesefs '$(GEESEFS)' -mountpoint-s3 '$(MOUNTPOINT_S3)' -iggy '$(IGGY_SERVER)' $(BENCHFLAGS)
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
 bench-cold: GROUPS = cold-fio,cold-parallel,cold-consumer,cold-partitions,cold-times,cold-cached,cold-backfill

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/kafkaserver"
 	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
@@ -40,6 +41,7 @@ type bench struct {
 	disk     string
 	peers    peerBinaries
 	sides    []string // of the groups that compare with peers; empty selects all
+	iggy     string   // the path of a real Iggy server, or ""
 	seed     uint64   // of the unlucky store
 }
 
@@ -87,6 +89,8 @@ var groups = []group{
 	{"cold-kafka-share", coldKafkaShareRows},
 	{"cold-unlucky", unluckyRows},
 	{"cold-unlucky-consumer", unluckyConsumerRows},
+	{"iggy-start", iggyStartRows},
+	{"iggy-peer", iggyPeerRows},
 	{"producer-backup", producerBackupRows},
 	{"producer-release", producerReleaseRows},
 	{"producer-unpaced", producerUnpacedRows},
@@ -151,6 +155,7 @@ var helpers = map[string]func(args []string) error{
 }
 
 func main() {
+	iggyserver.Main()
 	if len(os.Args) > 1 && helpers[os.Args[1]] != nil {
 		if err := helpers[os.Args[1]](os.Args[2:]); err != nil {
 			fmt.Fprintf(os.Stderr, "bench %s: %v\n", os.Args[1], err)
@@ -168,6 +173,7 @@ func main() {
 	flag.StringVar(&b.peers.juiceFS, "juicefs", "", "the binary of JuiceFS; not run when empty")
 	flag.StringVar(&b.peers.geeseFS, "geesefs", "", "the binary of GeeseFS; not run when empty")
 	flag.StringVar(&b.peers.mountpointS3, "mountpoint-s3", "", "the binary of mountpoint-s3; not run when empty")
+	flag.StringVar(&b.iggy, "iggy", "", "the binary of an Iggy server; iggy-start runs the simulator when empty, and iggy-peer needs one with tiered storage")
 	sides := flag.String("sides", "", "run only these comma-separated sides of cold-scan, cold-direct, cold-readers, cold-random, cold-large and cold-unlucky: "+strings.Join(sideNames(), ", "))
 	flag.Uint64Var(&b.seed, "seed", 1, "the seed of the unlucky store")
 	flag.Parse()
