@@ -59,6 +59,8 @@ func TestLateSendGetsItsData(t *testing.T) {
 				t.Errorf("%s: %d downloads", name, n)
 			}
 			time.Sleep(2 * lateTTL)
+			k.segment.mu.Lock()
+			defer k.segment.mu.Unlock()
 			if n := k.LateSends(); n != 0 || len(k.segment.downloads) != 0 {
 				t.Errorf("%s: %d sends are still late, with the downloads %v", name, n, k.segment.downloads)
 			}
