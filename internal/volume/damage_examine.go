@@ -161,7 +161,9 @@ func (d *Damage) Compare(ctx context.Context, f *File) error {
 	}
 	defer unix.Close(fd)
 	err = d.reader.CheckContained(ctx, fd, rec)
-	if now, _ := f.Record(); now != rec { // the upload has ended, so its object may be gone
+
+	// After a change, the file may have ended early, or the upload may have ended and lost its object.
+	if now, _ := f.Record(); now != rec || f.Changes()+1 != before.examined {
 		return refuse(status.ReasonChanged)
 	}
 	if err != nil && !errors.Is(err, segment.ErrOtherBatch) {

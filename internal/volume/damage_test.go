@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -25,6 +27,24 @@ func (w *world) examineAll() []Suspect {
 		w.do(w.v.Damage.Examine(w.t.Context(), s))
 	}
 	return slices.DeleteFunc(w.v.Damage.List(), func(s Suspect) bool { return !s.Damaged })
+}
+
+// A file that shrinks while it is compared with its object looks torn, which is no error of the disk.
+func TestChangeDuringTheComparison(t *testing.T) {
+	runInBubble(t, "truncation", func(t *testing.T) {
+		w := newWorld(t, 2)
+		truncate := func(size int) error {
+			m := Mutation{Kind: Truncate, Size: int64(size)}
+			return w.mutate(w.dir("t-0"), name(0), m, func(fd int) error { return unix.Ftruncate(fd, m.Size) })
+		}
+		w.do(w.upload("t-0", 0))
+		w.do(truncate(len(w.logs[0]) / 2))
+		damaged := w.examineAll()[0]
+
+		w.store.SetHook(func(context.Context, string, string) error { return truncate(1) })
+		w.wantRefused(w.v.Damage.Compare(t.Context(), damaged.File), status.ReasonChanged)
+		w.store.SetHook(nil)
+	})
 }
 
 // TestDamageDuringACrash changes the first of three uploaded segments after an unclean end.
