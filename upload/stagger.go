@@ -23,9 +23,13 @@ func (u *uploader) SkipStagger(p *volume.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if q := u.queues[p]; q != nil {
-		u.skipStaggerLocked(q, now)
+
+	q := u.queues[p]
+	if q == nil { // the evictor has found the segment first, and the next refresh creates the queue
+		u.earlySkips[p] = now
+		return
 	}
+	u.skipStaggerLocked(q, now)
 }
 
 // skipStaggerLocked is SkipStagger for a caller that holds u.mu.

@@ -112,6 +112,23 @@ func TestNoStaggerWhenUrgent(t *testing.T) {
 	})
 }
 
+// The evictor can find a sealed segment before the uploader does.
+func TestSkipStaggerBeforeTheQueueExists(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 1)
+		w.openVolume()
+		w.opt.Volume = w.v
+		u := New(complete(w.opt)).uploader
+		p, _ := w.v.Table.PartitionOf("a-0")
+
+		u.SkipStagger(p)
+		u.refreshAll([]*volume.Partition{p})
+		if until := u.queues[p].skipStaggerUntil; time.Until(until) != share.StaggerWindow || len(u.earlySkips) > 0 {
+			t.Errorf("the queue skips the delay until %v, and %d requests are left", until, len(u.earlySkips))
+		}
+	})
+}
+
 // EvictNow does not count the segments that another volume has uploaded as its own uploads.
 func TestEvictNowCountsSharedSegments(t *testing.T) {
 	bubble(t, func(w *world) {

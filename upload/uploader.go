@@ -53,6 +53,7 @@ type uploader struct {
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*volume.Partition]*partitionQueue
+	earlySkips  map[*volume.Partition]time.Time // when SkipStagger was called for a partition without a queue
 	uncommitted uncommitted
 	running     int
 	preparing   int // the running uploads that are not being sent yet
@@ -78,7 +79,7 @@ func newUploader(b *Background) *uploader {
 	return &uploader{
 		b: b, wakeup: dispatch, link: newUplink(dispatch), retuned: loop.NewWakeup(), results: make(chan result),
 		limiter: flow.NewLimiter(b.opt.Bandwidth), queues: map[*volume.Partition]*partitionQueue{},
-		uncommitted: uncommitted{},
+		earlySkips: map[*volume.Partition]time.Time{}, uncommitted: uncommitted{},
 	}
 }
 
@@ -193,6 +194,10 @@ func (u *uploader) refresh(p *volume.Partition, event bool, marks watermarks) (s
 	if q == nil {
 		q = &partitionQueue{p: p, path: path}
 		u.queues[p] = q
+	}
+	if requested, ok := u.earlySkips[p]; ok {
+		u.skipStaggerLocked(q, requested)
+		delete(u.earlySkips, p)
 	}
 	q.leading = leading
 	u.scanned += scanned

@@ -182,11 +182,8 @@ func (b *broker) start() {
 	m.loops.Go(func() { m.manifests.Run(b.scheduled(ctx, "manifests")) })
 	b.w.scheduler.yield() // both loops begin by taking the lock of the manifests
 
-	// The evictor's first pass ends a stagger delay only if the uploader has built its queues by then.
-	m.background.Gate.Pause()
 	m.loops.Go(func() { _ = m.background.Run(b.scheduled(ctx, "background")) }) // it only returns nil
 	b.w.scheduler.yield()
-	m.background.Gate.Resume()
 
 	if b.w.backup {
 		m.backup = b.newBackup()
