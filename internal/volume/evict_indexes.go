@@ -43,10 +43,8 @@ func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marke
 
 	// Another replica's indexes can have other entries. A running broker has mapped its own ones.
 	broker := tr.table.Broker()
-	index := local[broker.IndexSuffix()]
-	_, err = segment.Boundaries(index, rec.Size, broker.Format())
-	hasOwnIndexes := rec.Shared() && err == nil && !bytes.HasPrefix(stored[broker.IndexSuffix()], index)
-	if hasOwnIndexes && loaded {
+	index := broker.IndexSuffix()
+	if loaded && rec.Shared() && indexesOtherBatches(local[index], stored[index], rec.Size, broker.Format()) {
 		return nil
 	}
 
@@ -59,6 +57,15 @@ func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marke
 		}
 	}
 	return nil
+}
+
+// indexesOtherBatches reports whether a valid local index has an entry for another position than the stored
+// one. Otherwise it is the same index, or damaged: it may be short, have zeros, or have the offsets that log
+// recovery has read from a damaged segment.
+func indexesOtherBatches(local, stored []byte, size int64, format segment.Format) bool {
+	own, err := segment.Boundaries(local, size, format)
+	others, _ := segment.Boundaries(stored, size, format) // an invalid index has no positions
+	return err == nil && !slices.Equal(own, others[:min(len(own), len(others))])
 }
 
 // writeThroughMount calls Options.WriteFile for a file of the sealed segment at a base offset. A new file
