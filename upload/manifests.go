@@ -208,7 +208,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 		return false
 	}
 	m.b.volume.Deleted.ReportMissing(m.b.volume.Disk.Root)
-	confirmed := sync.OnceValue(func() error { return m.b.volume.Owner.Check(ctx) })
+	confirmed := ownership.Once(func() error { return m.b.volume.Owner.Check(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
 	m.volumeStale = m.volumeStale || changed
 	// A partition whose manifest has failed stays due, and must not hold back the others.
@@ -244,7 +244,7 @@ func (m *Manifests) followKey(ctx context.Context) error {
 // partitions writes the partition manifests that are due, and reports whether any of them needs a
 // new volume manifest.
 func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (changed bool, err error) {
-	beforeWrite := sync.OnceValue(func() error {
+	beforeWrite := ownership.Once(func() error {
 		if err := confirmed(); err != nil {
 			return err
 		}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/manifest"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/upload/loop"
 )
 
@@ -84,7 +84,7 @@ func (m *Manifests) settle(ctx context.Context) {
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	m.retryUnsettled()
-	changed, err := m.partitions(ctx, sync.OnceValue(func() error { return m.b.volume.Owner.Check(ctx) }))
+	changed, err := m.partitions(ctx, ownership.Once(func() error { return m.b.volume.Owner.Check(ctx) }))
 	m.volumeStale = m.volumeStale || changed
 	if err != nil {
 		m.report(ctx, err)

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
@@ -123,7 +123,7 @@ type pass struct {
 func (k *Keeper) beginPass(ctx context.Context) (*pass, error) {
 	select {
 	case k.syncing <- struct{}{}:
-		return &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}, nil
+		return &pass{Keeper: k, checkOwner: ownership.Once(func() error { return k.opt.Volume.CheckOwner(ctx) })}, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
