@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/cat"
 	"github.com/tierfs/tierfs/internal/catalog"
@@ -41,11 +42,7 @@ func (p *program) returnToPoint(ctx context.Context, c *catalog.Catalog, r *catR
 	r.Cluster = past.Cluster
 	r.past = map[string]*cat.Past{}
 	for name, t := range past.Topics {
-		one := &cat.Past{TopicID: t.ID}
-		for _, l := range t.Logs {
-			one.Ranges = append(one.Ranges, cat.Range{Start: l.Start, End: l.End, Losses: l.Losses, PointEpoch: l.PointEpoch})
-		}
-		r.past[name] = one
+		r.past[name] = ctl.PastOf(t)
 	}
 	fmt.Fprintf(p.stderr, "the logs are those of the recovery point of %s\n", report.SavedAt(past.At))
 	for _, text := range slices.Concat(past.Incomplete, past.Notes) {

@@ -20,7 +20,7 @@ func (d *daemon) watchNewReplicas() {
 	o := replicaseed.Options{
 		FindOptions: replicaseed.FindOptions{Volume: d.volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
 		Bootstrap:   c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Timeout: c.Kafka.AutoSeedTimeout.Std(),
-		KeepsLocal: d.keepsLocal, Log: d.log, Metrics: d.metrics.Seeding,
+		Client: d.kafkaOptions, KeepsLocal: d.keepsLocal, Log: d.log, Metrics: d.metrics.Seeding,
 	}
 	if c.Kafka.AutoSeed {
 		d.autoSeeder = replicaseed.New(o)

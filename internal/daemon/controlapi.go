@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/mountstatus"
 	"github.com/tierfs/tierfs/internal/daemon/process"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/metrics/status"
 )
 
 // controlAPI serves the control socket. It has no methods of its own: each request is a method of the
@@ -24,9 +25,9 @@ type controlAPI struct {
 	*unmounter            // unmount
 }
 
-// connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
-// nothing. Each paragraph uses only what the earlier ones have created.
-func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
+// connectAPI creates the parts of d.api that the status describes, and the monitors that need the
+// background loops. It starts nothing. Each paragraph uses only what the earlier ones have created.
+func (d *daemon) connectAPI(attach *attachCommands) {
 	d.topics = &topicRules{settings: d.settings, rules: d.rules, volume: d.volume, background: d.background, log: d.log}
 	d.recovery = &recoveryTester{settings: d.settings, conn: d.conn, volume: d.volume, manifests: d.manifests, risks: d.risks}
 
@@ -41,10 +42,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	}
 
 	api.volumeCommands = d.newVolumeCommands(api.keyMonitor)
-	api.Upgrader = d.env.NewUpgrader(api.keyMonitor.checkBeforeUpgrade, flushers, d.server.Done())
 	api.reloader = d.newReloader(api.keyMonitor)
-
-	api.Reporter = d.newReporter(started, api)
 }
 
 func (d *daemon) newVolumeCommands(keys *keyMonitor) *volumeCommands {
@@ -71,13 +69,14 @@ func (d *daemon) newReloader(keys *keyMonitor) *reloader {
 	}
 }
 
-// newReporter needs all other parts of api, because the status describes them too.
-func (d *daemon) newReporter(started time.Time, api *controlAPI) *mountstatus.Reporter {
+// newReporter must follow connectAPI.
+func (d *daemon) newReporter(started time.Time, address func() string, failedReads func() status.FailedReads) *mountstatus.Reporter {
+	api := &d.api
 	return mountstatus.NewReporter(mountstatus.Sources{
 		Version: d.env.Version, ConfigFile: process.ConfigFileOf(d.keeper), WriteMode: d.writes.mode,
 		Started: started, Initial: d.cfg,
 
-		Table: d.table, Server: d.server, Metrics: d.metrics, Conn: d.conn, Cache: d.cache, Log: d.log,
+		Table: d.table, Metrics: d.metrics, Conn: d.conn, Cache: d.cache, Log: d.log,
 		Volume: d.volume, Disk: &d.disk, Pacer: d.pacers.backing, Rules: d.rules, Lifecycle: d.lifecycle,
 		Background: d.background, Backup: d.backup, BackupSent: &d.backupSent, Kafka: d.kafka, AutoSeeder: d.autoSeeder,
 
@@ -87,7 +86,8 @@ func (d *daemon) newReporter(started time.Time, api *controlAPI) *mountstatus.Re
 		WritesWhy:         d.writes.reason,
 		PausedSince:       api.pauseSwitch.since.Load,
 		SetAside:          d.setAside,
-		Address:           d.admin.Address,
+		Address:           address,
+		FailedReads:       failedReads,
 		Supervisor:        d.env.SupervisorStatus,
 		Host:              d.hostStatus,
 		Compression:       d.compressor.status,

@@ -7,9 +7,11 @@ import (
 	"log/slog"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -45,8 +47,13 @@ type daemon struct {
 	log      *slog.Logger
 	registry *prometheus.Registry
 	metrics  *metrics.Metrics
-	clock    *clock.Clock
 	access   rootAccess
+
+	// [Headless] replaces these.
+	clock        *clock.Clock
+	mountFiles   MountFiles
+	kafkaOptions []kgo.Opt
+	shareWait    time.Duration
 
 	keeper         *supervisor.Keeper
 	takeover       bool // this process took over a running mount
@@ -80,7 +87,7 @@ type daemon struct {
 	writes         writeMode
 	maxDirty       int64 // cap on dirty bytes; 0 in write-through mode
 
-	// serve sets these fields, before the control socket responds.
+	// connect sets these fields, before the control socket responds.
 	risks      *riskTracker
 	lifecycle  *lifecyclewatch.Monitor
 	background *upload.Background
@@ -113,57 +120,14 @@ func Start(ctx context.Context, env process.Env, c *config.Config) (*process.Dae
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
 func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, err error) {
-	keeper, log := env.Keeper, env.Log
-	d := &daemon{
-		env: env, cfg: c, settings: &liveSettings{initial: c}, log: log, keeper: keeper, takeover: keeper.Has(process.KeptFuse),
-		clock: clock.New(clock.System), registry: prometheus.NewRegistry(),
-	}
-	d.rules = settings.NewRules(d.settings.current)
-	d.sysWasReadOnly = preflight.SysReadOnly()
-	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
-	d.closers.push(d.flusher.Close)
-	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
-	d.closers.push(d.guardFlusher.Close)
-	d.switchFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
-	d.closers.push(d.switchFlusher.Close)
-	d.registry.MustRegister(collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	d.metrics = metrics.New(d.registry)
-	d.pacers.backing = diskpacer.New(d.metrics.BackgroundDisk)
-	d.pacers.apply(d.cfg)
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, d.closers.closeAll())
-		}
-		if err != nil && !d.takeover {
-			err = errors.Join(err, keeper.DropAll())
-		}
-	}()
-	if err := d.checkCommandConfig(); err != nil {
+	d := newDaemon(env, c)
+	defer func() { err = d.closeAfter(err) }()
+	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	process.RaiseFileLimit(d.log)
+
+	if err := d.openComponents(ctx); err != nil {
 		return nil, err
 	}
-	d.memory, err = findMemoryLimit(d.takeover, log)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.openBackingDir(); err != nil {
-		return nil, err
-	}
-	volume := storeconn.Volume{Root: d.dir.FD, Known: d.dir.Known, Takeover: d.takeover}
-	d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log)
-	if err != nil {
-		return nil, err
-	}
-	d.closers.push(d.conn.Close)
-	d.conn.ReadAhead.SetSize(settings.SequentialMemory(c, d.memory.atStart))
-	d.dir.location = d.conn.Location
-	d.kafka = d.newKafkaWatcher()
-	d.cluster = d.newCluster()
-	process.RaiseFileLimit(log)
-	if err := d.openVolume(ctx); err != nil {
-		return nil, err
-	}
-	d.watchNewReplicas()
 	if err := d.listen(); err != nil {
 		return nil, err
 	}
@@ -173,13 +137,77 @@ func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, er
 	if err := d.mount(ctx); err != nil {
 		return nil, err
 	}
+
 	d.killEarlyBroker()
-	if err := d.volume.Stamps.Mounted(); err != nil {
-		log.Warn("cannot remove the record of the last unmount", "err", err)
-	}
 	d.warnOfRelabeling("/proc/self/mountinfo")
 	d.serve()
 	return d, nil
+}
+
+// newDaemon returns a daemon that has opened nothing yet.
+func newDaemon(env process.Env, c *config.Config) *daemon {
+	d := &daemon{
+		env: env, cfg: c, settings: &liveSettings{initial: c}, log: env.Log, keeper: env.Keeper, takeover: env.Keeper.Has(process.KeptFuse),
+		clock: clock.New(clock.System), registry: prometheus.NewRegistry(),
+	}
+	d.rules = settings.NewRules(d.settings.current)
+	d.sysWasReadOnly = preflight.SysReadOnly()
+
+	d.flusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
+	d.closers.push(d.flusher.Close)
+	d.guardFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
+	d.closers.push(d.guardFlusher.Close)
+	d.switchFlusher = pagecache.New(c.Mount.Mountpoint, env.Environ)
+	d.closers.push(d.switchFlusher.Close)
+	d.mountFiles = d.flusher
+
+	d.metrics = metrics.New(d.registry)
+	d.pacers.backing = diskpacer.New(d.metrics.BackgroundDisk)
+	d.pacers.apply(d.cfg)
+	return d
+}
+
+// closeAfter undoes a startup that has ended with an error, and returns all errors.
+func (d *daemon) closeAfter(err error) error {
+	if err == nil {
+		return nil
+	}
+	err = errors.Join(err, d.closers.closeAll())
+	if d.takeover {
+		return err
+	}
+	return errors.Join(err, d.keeper.DropAll())
+}
+
+// openComponents opens the backing directory, the store and the volume.
+func (d *daemon) openComponents(ctx context.Context) (err error) {
+	if err := d.checkCommandConfig(); err != nil {
+		return err
+	}
+	d.memory, err = findMemoryLimit(d.takeover, d.log)
+	if err != nil {
+		return err
+	}
+	if err := d.openBackingDir(); err != nil {
+		return err
+	}
+
+	volume := storeconn.Volume{Root: d.dir.FD, Known: d.dir.Known, Takeover: d.takeover}
+	d.conn, err = storeconn.Connect(ctx, d.cfg, volume, d.metrics, d.log)
+	if err != nil {
+		return err
+	}
+	d.closers.push(d.conn.Close)
+	d.conn.ReadAhead.SetSize(settings.SequentialMemory(d.cfg, d.memory.atStart))
+	d.dir.location = d.conn.Location
+
+	d.kafka = d.newKafkaWatcher()
+	d.cluster = d.newCluster()
+	if err := d.openVolume(ctx); err != nil {
+		return err
+	}
+	d.watchNewReplicas()
+	return nil
 }
 
 // openBackingDir opens the backing directory and the session table, or inherits them from the

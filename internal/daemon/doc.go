@@ -3,7 +3,8 @@
 // nothing about segments.
 //
 // [Start] is the entry point. Package process calls it, and handles the signals, the supervisor and
-// upgrades. Package mountstatus collects the status from the components.
+// upgrades. Package mountstatus collects the status from the components. [Headless] runs the same
+// components in a simulation.
 //
 // Each job besides the wiring has a type of its own, such as reloader, keyMonitor or riskTracker, and
 // controlAPI combines those that serve the control socket.

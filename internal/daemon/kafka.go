@@ -38,6 +38,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	}
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Clock: d.clock, Log: d.log,
+		Client: d.kafkaOptions,
 		Identity: func() (cluster, directory string) {
 			meta := d.volume.Identity()
 			return meta.Cluster, d.volume.Owner.Identity().ID + "/" + meta.Directory

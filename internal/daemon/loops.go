@@ -15,12 +15,39 @@ import (
 	"github.com/tierfs/tierfs/internal/volume"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/metrics/health"
+	"github.com/tierfs/tierfs/metrics/status"
 	"github.com/tierfs/tierfs/upload"
 	"github.com/tierfs/tierfs/upload/evict"
 )
 
 // serve starts the background loops and serves the control socket.
 func (d *daemon) serve() {
+	d.connect(d.admin.Address, d.server.ReadFailures)
+	d.api.Upgrader = d.env.NewUpgrader(d.api.keyMonitor.checkBeforeUpgrade, d.api.unmounter.flushers, d.server.Done())
+	d.metrics.Tier.Collect(d.api.Reporter.ForMetrics, health.Kinds())
+	if d.takeover {
+		d.metrics.Fuse.Takeovers(d.table.Takeovers())
+	}
+
+	d.env.DropFallback()
+	if d.takeover { // the broker is being served; most volumes then begin with a complete status
+		d.volume.Scanner.WaitBriefly()
+	}
+	d.admin.Serve()
+
+	tuneCollector := func(ctx context.Context) {
+		process.TuneCollector(ctx, time.Tick(process.GCTuneInterval), d.memory.isLow)
+	}
+	d.closers.push(d.runBackground(d.watchDisk, d.repeatHeartbeats, d.memory.follow, tuneCollector))
+}
+
+// connect creates the components that work on a volume which the broker may use from now on. The
+// arguments are the [mountstatus.Sources] of those names.
+func (d *daemon) connect(address func() string, failedReads func() status.FailedReads) {
+	if err := d.volume.Stamps.Mounted(); err != nil {
+		d.log.Warn("cannot remove the record of the last unmount", "err", err)
+	}
+
 	started := time.Now()
 	identity := func() (name, id, cluster string) {
 		own := d.volume.Owner.Identity()
@@ -38,25 +65,16 @@ func (d *daemon) serve() {
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
 	attach := newAttachCommands(d.settings, d.volume, d.conn, d.uploadStore(), d.log)
 	d.backup = d.newBackup()
-	d.connectAPI(started, attach)
+	d.connectAPI(attach)
+	d.api.Reporter = d.newReporter(started, address, failedReads)
 	if d.table.Paused() {
 		d.background.Gate.Pause()
 	}
-	d.metrics.Tier.Collect(d.api.Reporter.ForMetrics, health.Kinds())
-	if d.takeover {
-		d.metrics.Fuse.Takeovers(d.table.Takeovers())
-	}
-	d.env.DropFallback()
-	if d.takeover { // the broker is being served; most volumes then begin with a complete status
-		d.volume.Scanner.WaitBriefly()
-	}
-	d.admin.Serve()
-	d.closers.push(d.runBackground())
 }
 
-// runBackground starts the loops that use the store. The returned function stops them and waits for
-// them to return.
-func (d *daemon) runBackground() (stop func() error) {
+// runBackground starts the loops that use the store, and those that watch the host. The returned
+// function stops them and waits for them to return.
+func (d *daemon) runBackground(hostLoops ...func(context.Context)) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	var result error
@@ -75,15 +93,14 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
 	running.Go(func() { d.api.Reporter.Run(ctx) })
-	running.Go(func() { d.watchDisk(ctx) })
-	running.Go(func() { d.repeatHeartbeats(ctx) })
 	running.Go(func() { d.conn.Keys.Run(ctx) })
 	running.Go(func() { d.api.keyMonitor.run(ctx) })
 	running.Go(func() { d.recovery.run(ctx) })
 	running.Go(func() { d.conn.Recheck(ctx) })
 	running.Go(func() { d.lifecycle.Run(ctx) })
-	running.Go(func() { d.memory.follow(ctx) })
-	running.Go(func() { process.TuneCollector(ctx, time.Tick(process.GCTuneInterval), d.memory.isLow) })
+	for _, loop := range hostLoops {
+		running.Go(func() { loop(ctx) })
+	}
 	if d.kafka != nil {
 		running.Go(func() { d.listenForPlans(ctx) })
 		running.Go(func() { d.kafka.Run(ctx) })

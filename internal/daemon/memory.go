@@ -134,7 +134,7 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 func (d *daemon) hostStatus() status.Host {
 	limit := d.memory.watcher.Limit()
 	var fixedDirty int64
-	if d.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
+	if d.writes.mode == writeback && limit.Bytes > 0 && !fs.HasDirtyLimit() {
 		fixedDirty = d.maxDirty
 	}
 	clocks := d.volume.Clock.Status()

@@ -34,15 +34,20 @@ func (d *daemon) end() error {
 		return err
 	}
 	d.env.NotifyStopping()
-	d.ended = true
-	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
-	d.api.unmounter.finish(d.finishVolume())
-	d.recordCleanUnmount()
-	if err := errors.Join(stopped, d.closers.closeAll(), d.stillMounted(), d.keeper.DropAll()); err != nil {
+	if err := errors.Join(d.closeComponents(), d.stillMounted(), d.keeper.DropAll()); err != nil {
 		return err
 	}
 	d.log.Info("unmounted", "mountpoint", d.cfg.Mount.Mountpoint)
 	return nil
+}
+
+// closeComponents makes the last uploads of a volume that the broker no longer uses, and closes everything.
+func (d *daemon) closeComponents() error {
+	d.ended = true
+	stopped := d.closers.closeLast() // stops the background loops, which must no longer use the volume
+	d.api.unmounter.finish(d.finishVolume())
+	d.recordCleanUnmount()
+	return errors.Join(stopped, d.closers.closeAll())
 }
 
 // recordCleanUnmount lets the next mount evict the uploaded segments without reading them again.

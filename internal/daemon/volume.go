@@ -81,9 +81,9 @@ func (d *daemon) volumeOptions() volume.Options {
 		Takeover:      d.takeover,
 		Behind:        true,
 		Starts:        d.table,
-		Flush:         d.flusher.Flush,
-		Resize:        d.flusher.Resize,
-		WriteFile:     d.flusher.WriteFile,
+		Flush:         d.mountFiles.Flush,
+		Resize:        d.mountFiles.Resize,
+		WriteFile:     d.mountFiles.WriteFile,
 		HandedBack:    d.dir.HandedBack,
 		Layout:        settings.Layout(c),
 		QuietTime:     c.Mount.GenericQuietTime.Std(),
@@ -107,6 +107,7 @@ func (d *daemon) volumeOptions() volume.Options {
 		Metrics:       d.metrics.Tier,
 		Step:          d.env.Step,
 	}
+	o.Share.Wait, o.Share.ClaimFor = d.shareWait, d.shareWait
 	if c.Backup.Enabled {
 		o.History = d.history
 	}

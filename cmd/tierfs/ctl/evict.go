@@ -31,7 +31,7 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 		result, err = c.PlanEviction(ctx, e.EvictRequest)
 	} else {
 		result, err = c.Evict(ctx, e.EvictRequest, e.Step)
-		err = cmp.Or(err, evictionError(result))
+		err = cmp.Or(err, EvictionError(result))
 	}
 	if err != nil {
 		return result, err
@@ -39,8 +39,8 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 	return result, CheckTopics(ctx, config.DecodeTopicFilter(e.Topic), e.Warn, c) // only now has the daemon read all directories
 }
 
-// evictionError returns an error if a failure or a problem of the mount has kept a segment local.
-func evictionError(result admin.EvictResult) error {
+// EvictionError returns an error if a failure or a problem of the mount has kept a segment local.
+func EvictionError(result admin.EvictResult) error {
 	for _, s := range result.Stayed {
 		switch layout.Reason(s.Reason) {
 		case status.ReasonDamaged:

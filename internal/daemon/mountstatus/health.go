@@ -46,7 +46,7 @@ func (r *Reporter) addHealth(s *status.Status) {
 	if err := r.src.Volume.Cold.Uninspected(); err != nil {
 		s.Uninspected = err.Error()
 	}
-	s.FailedReads = r.src.Server.ReadFailures()
+	s.FailedReads = r.src.FailedReads()
 	if since, err := r.src.Conn.Failing(); err != nil {
 		s.Store.Cause = causeOf(err)
 		s.Store.Since = since

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/fs/session"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/lifecyclewatch"
@@ -40,7 +39,6 @@ type Sources struct {
 	Initial    *config.Config // the settings that the daemon started with
 
 	Table      *session.Table
-	Server     *fs.Server
 	Metrics    *metrics.Metrics
 	Conn       *storeconn.Conn
 	Cache      *chunkcache.Cache
@@ -64,6 +62,7 @@ type Sources struct {
 	PausedSince       func() *time.Time // nil unless this process was told to pause
 	SetAside          func() []string   // the directories of repaired offset gaps
 	Address           func() string     // of the listener of admin.listen, or ""
+	FailedReads       func() status.FailedReads
 	Supervisor        func() status.Supervisor
 	Host              func() status.Host
 	Compression       func() status.Compression

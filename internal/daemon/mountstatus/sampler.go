@@ -28,7 +28,7 @@ func (r *Reporter) sample(ctx context.Context) {
 		cache := r.src.Cache.Stats()
 		r.samples.Add(admin.Sample{
 			At: time.Now(), Sent: totals.Sent, Received: totals.Received, Hits: int64(cache.Hits), Misses: int64(cache.Misses),
-			FailedReads: r.src.Server.ReadFailures().Reads, DiskUsed: diskStatus(r.src.Volume, r.src.Settings()).Used,
+			FailedReads: r.src.FailedReads().Reads, DiskUsed: diskStatus(r.src.Volume, r.src.Settings()).Used,
 		}, totals)
 		select {
 		case <-ctx.Done():

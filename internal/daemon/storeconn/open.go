@@ -26,6 +26,14 @@ const NoVolume = -1
 // with a temporary file, so it needs no permission to write.
 const ReadOnly = -2
 
+type replacementKey struct{}
+
+// Replace returns a context with which [Open] returns store instead of the one that the settings name.
+// A simulation thereby runs the daemon and the commands on a store in memory.
+func Replace(ctx context.Context, store objstore.Store) context.Context {
+	return context.WithValue(ctx, replacementKey{}, store)
+}
+
 // Open opens the store of the settings, and returns it with its [URL]. source is the descriptor of
 // the volume's backing directory, or [NoVolume]. Open sends no request, and the directory of a
 // directory store need not exist yet.
@@ -33,6 +41,10 @@ func Open(ctx context.Context, c *config.Config, backingFD int, log *slog.Logger
 	if err := c.CheckStore(); err != nil {
 		return nil, "", human.Usage(err)
 	}
+	if replacement, ok := ctx.Value(replacementKey{}).(objstore.Store); ok {
+		return replacement, URL(c), nil
+	}
+
 	if c.Store.Backend == "fs" && backingFD == ReadOnly {
 		_, err := unlessHung(ctx, c, accessTimeout, func() (any, error) {
 			if _, err := os.Stat(c.Store.FS.Path); err != nil {

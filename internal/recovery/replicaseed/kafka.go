@@ -33,6 +33,7 @@ const (
 // broker is fenced, it leads to another one. It must not be used in parallel.
 type connection struct {
 	bootstrap, commandConfig string
+	options                  []kgo.Opt
 	root                     int // the backing directory
 	log                      *slog.Logger
 	connector                *kafkaclient.Connector // shared by all connections
@@ -44,7 +45,8 @@ type connection struct {
 // newConnection returns a closed connection. Its copies share the connector.
 func newConnection(o Options) connection {
 	return connection{
-		bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, root: o.Volume.Disk.Root, log: o.Log, connector: new(kafkaclient.Connector),
+		bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, options: o.Client,
+		root: o.Volume.Disk.Root, log: o.Log, connector: new(kafkaclient.Connector),
 	}
 }
 
@@ -158,7 +160,7 @@ func (c *connection) dialAny(ctx context.Context, addresses, topics []string) di
 
 // dial creates a new client, which therefore uses renewed certificates and passwords.
 func (c *connection) dial(ctx context.Context, address string, topics []string) dialed {
-	client, err := c.connector.New(address, c.commandConfig)
+	client, err := c.connector.New(address, c.commandConfig, c.options...)
 	if err != nil {
 		return dialed{err: err}
 	}

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -19,8 +21,9 @@ import (
 // Options configure a [Seeder].
 type Options struct {
 	FindOptions
-	Bootstrap     string // kafka.bootstrap_servers
-	CommandConfig string // the path of a client.properties file, or ""
+	Bootstrap     string    // kafka.bootstrap_servers
+	CommandConfig string    // the path of a client.properties file, or ""
+	Client        []kgo.Opt // further options of the Kafka clients
 	// Timeout is the total of the broker's waits per minute.
 	Timeout time.Duration
 	// KeepsLocal returns why the mount would not evict the segments of a topic now, or "". A seeded

@@ -32,8 +32,9 @@ import (
 
 // Options configure a [Watcher].
 type Options struct {
-	Bootstrap     string // kafka.bootstrap_servers
-	CommandConfig string // the path of a client.properties file, or ""
+	Bootstrap     string    // kafka.bootstrap_servers
+	CommandConfig string    // the path of a client.properties file, or ""
+	Client        []kgo.Opt // further options of the Kafka client
 	Interval      time.Duration
 	// Identity returns the id of the cluster that the volume belongs to, or "" if it has none yet,
 	// and the value of [clusterstate.State.Directory].
@@ -85,7 +86,7 @@ type Watcher struct {
 func New(o Options) *Watcher {
 	w := &Watcher{
 		opt: o, saver: saver{Backup: o.Backup, interval: o.Interval},
-		client:     []kgo.Opt{kgo.RequestRetries(4), kgo.RetryTimeout(partTimeout / 2)},
+		client:     append([]kgo.Opt{kgo.RequestRetries(4), kgo.RetryTimeout(partTimeout / 2)}, o.Client...),
 		connection: newCondition(o.Log, "cannot read the cluster state from Kafka; retrying", "the connection to Kafka works"),
 		parts:      newCondition(o.Log, "cannot read a part of the cluster state from Kafka; keeping its previous values", "the cluster state is complete again"),
 		saving:     newCondition(o.Log, "cannot save the cluster state; retrying", "the cluster state is saved again"),
