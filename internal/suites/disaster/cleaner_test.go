@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // table is a compacted partition with one replica. Each batch has one record.
@@ -301,7 +302,7 @@ func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 	case p.Err == nil:
 		t.judgeValues("cat", offsets, 0, *cmp.Or(p.Open, &r.End))
 	}
-	excluded := t.tip.before(1 + hashOf(t.seed, len(t.scenario))%r.End)
+	excluded := t.tip.before(1 + bubble.Hash(t.seed, len(t.scenario))%r.End)
 	offsets, p = t.cat(c, cat.Options{Options: options, Topic: "a", Until: excluded.time})
 	if p.Err == nil && !strings.Contains(fmt.Sprint(p.Findings), "written again after --until") {
 		t.judgeValues(fmt.Sprint("cat until offset ", excluded.base), offsets, 0, min(excluded.base, *cmp.Or(p.Open, &r.End)))

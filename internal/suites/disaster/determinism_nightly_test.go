@@ -5,6 +5,8 @@ package disaster
 import (
 	"sync/atomic"
 	"testing"
+
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // TestSeedRepeats runs each seed twice, and compares the scenarios and all changes to the store.
@@ -31,7 +33,7 @@ func TestSeedRepeats(t *testing.T) {
 }
 
 // twice runs a seed twice, and fails if the traces differ.
-func (run runner) twice(t *testing.T, ids *seededIDs, seed uint64) *world {
+func (run runner) twice(t *testing.T, ids *bubble.IDs, seed uint64) *world {
 	first := run(t, ids, seed).trace()
 	w := run(t, ids, seed)
 	second := w.trace()

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 var (
@@ -26,7 +28,7 @@ func (c client) noteChange(operation, key string) {
 // only once, so no trace is a prefix of another one.
 func (w *world) trace() (lines []string) {
 	for _, line := range slices.Concat(w.changes, w.scenario, []string{"end"}) {
-		lines = append(lines, withoutIDs(line))
+		lines = append(lines, bubble.WithoutIDs(line))
 	}
 	slices.Sort(lines[:len(w.changes)])
 	return lines

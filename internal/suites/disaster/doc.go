@@ -36,7 +36,7 @@
 //
 // With -inspect, the seeds with the backup also judge every log in the store after each event.
 //
-// A seed fixes the scenario, the random ids (ids_test.go) and the order of concurrent store requests
+// A seed fixes the scenario, the random ids (package bubble) and the order of concurrent store requests
 // (scheduler_test.go). Time is simulated. New code must wait with the scheduler, not with
 // synctest.Wait.
 package disaster

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/objstore/sim"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
@@ -44,11 +45,11 @@ func runSeeds(t *testing.T, count uint64, configure func(*world)) {
 }
 
 // A runner runs one seed.
-type runner func(t *testing.T, ids *seededIDs, seed uint64) *world
+type runner func(t *testing.T, ids *bubble.IDs, seed uint64) *world
 
 // configured returns the runner that calls runSeed.
 func configured(configure func(*world)) runner {
-	return func(t *testing.T, ids *seededIDs, seed uint64) *world { return runSeed(t, ids, seed, configure) }
+	return func(t *testing.T, ids *bubble.IDs, seed uint64) *world { return runSeed(t, ids, seed, configure) }
 }
 
 // forSeeds runs consecutive seeds as parallel subtests.
@@ -64,14 +65,14 @@ func forSeeds(t *testing.T, count uint64, run runner) {
 }
 
 // prepareSeeds changes the settings of the process for the duration of a test.
-func prepareSeeds(t *testing.T) *seededIDs {
+func prepareSeeds(t *testing.T) *bubble.IDs {
 	before := debug.SetGCPercent(800) // the heap is small, and each manifest allocates a compressor
 	t.Cleanup(func() { debug.SetGCPercent(before) })
-	return seedIDs(t)
+	return bubble.SeedIDs(t)
 }
 
 // runSeed runs the scenario of a cluster with the given configuration.
-func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) *world {
+func runSeed(t *testing.T, ids *bubble.IDs, seed uint64, configure func(*world)) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		configure(w)
 		w.inspects = w.inspects || (*inspectFlag && w.backup)
@@ -84,9 +85,9 @@ func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) 
 }
 
 // runWorld calls run with the world of a seed, in simulated time.
-func runWorld(t *testing.T, ids *seededIDs, seed uint64, run func(*world)) (w *world) {
+func runWorld(t *testing.T, ids *bubble.IDs, seed uint64, run func(*world)) (w *world) {
 	synctest.Test(t, func(t *testing.T) {
-		ids.use(t, seed)
+		ids.Use(t, seed)
 		w = newWorld(t, seed)
 		defer w.end()
 		run(w)

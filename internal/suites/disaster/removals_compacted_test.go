@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // tables are the replicas of a compacted partition with backup.history. The first one is the leader.
 // Each cleans its log at other times.
 type tables []*table
 
-func runCompactedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
+func runCompactedSeed(t *testing.T, ids *bubble.IDs, seed uint64) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		useHistory(w)
 		newTables(w).run()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 	"github.com/tierfs/tierfs/upload/backup"
 )
 
@@ -70,7 +71,7 @@ func (c client) admitPut(ctx context.Context, key string, body objstore.Body) er
 		counts = &r.counts.packs
 		delays = []time.Duration{0, 0, 1, 5}
 	}
-	hash := hashOf(w.seed, time.Now().UnixNano(), loop, withoutIDs(key), body.Size) >> 32
+	hash := bubble.Hash(w.seed, time.Now().UnixNano(), loop, bubble.WithoutIDs(key), body.Size) >> 32
 	put := r.begin(fmt.Sprint(loop, path.Dir(path.Dir(key))), key)
 	select {
 	case <-time.After(delays[hash%uint64(len(delays))] * time.Second):

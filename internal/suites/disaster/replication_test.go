@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/objstore/storetest"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // maxLag is the longest time that a change takes to reach the copy of the bucket.
@@ -41,7 +42,7 @@ func TestReplicatedBucketWithReturnedReplica(t *testing.T) {
 	runReplicatedSeed(t, prepareSeeds(t), 320300030)
 }
 
-func runReplicatedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
+func runReplicatedSeed(t *testing.T, ids *bubble.IDs, seed uint64) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		w.backup = true
 		w.deleteGrace = time.Hour // the default; it must exceed the lag
@@ -136,7 +137,7 @@ func (r *replication) runEvents(events []event) {
 func (r *replication) lateCopy(variant int) *testBucket {
 	copied := &testBucket{store: sim.New(sim.Options{}), objects: ledger{}, batches: r.bucket.batches}
 	for key, o := range r.bucket.ledger() {
-		hash := hashOf(r.seed, time.Now().UnixNano(), variant, withoutIDs(key), o.time.UnixNano()) >> 20
+		hash := bubble.Hash(r.seed, time.Now().UnixNano(), variant, bubble.WithoutIDs(key), o.time.UnixNano()) >> 20
 		lag := []time.Duration{0, maxLag, time.Duration(hash) % maxLag}[hash%3]
 		at := time.Now().Add(-lag)
 		for o != nil && o.time.After(at) {

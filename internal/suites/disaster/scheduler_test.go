@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"math"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // scheduler decides the order of the store requests that the mounts' background loops send in the
@@ -106,17 +106,16 @@ func (b *broker) scheduled(ctx context.Context, loop string) context.Context {
 // while they run.
 func (s *scheduler) admit(ctx context.Context, operation, key string) {
 	loop, scheduled := ctx.Value(loopKey{}).(string)
-	// Concurrent callers share one ownership check behind a mutex. If that check waited here,
-	// synctest would not regard the other callers as blocked.
+	// The requests that check the ownership are not scheduled.
 	if !scheduled || strings.HasSuffix(key, bucket.OwnerFile) || strings.Contains(key, "/alive-") {
 		return
 	}
-	hashed := withoutIDs(key)
+	hashed := bubble.WithoutIDs(key)
 	name := hashed + " " + key // only the ids tell the versions of a compacted segment apart
 	if operation == "delete" { // the deletions of a loop stay together
 		hashed = ""
 	}
-	s.await(requestRank+hashOf(s.seed, time.Now().UnixNano(), loop, operation, hashed)>>1, name)
+	s.await(requestRank+bubble.Hash(s.seed, time.Now().UnixNano(), loop, operation, hashed)>>1, name)
 }
 
 // scheduledKeys delays a round of the manifests or of the backup until the other loops have reacted to
@@ -136,13 +135,6 @@ func (k scheduledKeys) Active(ctx context.Context) (*codec.Key, error) {
 		k.scheduler.await(roundRank, loop)
 	}
 	return k.Keys.Active(ctx)
-}
-
-// hashOf returns the same number in every process.
-func hashOf(parts ...any) uint64 {
-	h := fnv.New64a()
-	fmt.Fprintln(h, parts...)
-	return h.Sum64() * 0x9e3779b97f4a7c15 // spreads the last bytes over the high bits
 }
 
 func (c client) Head(ctx context.Context, key string) (objstore.Info, error) {

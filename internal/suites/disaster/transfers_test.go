@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/internal/testutil/bubble"
 )
 
 // firstSpanningProducer is the lowest id of a producer whose transactions span partitions.
@@ -37,7 +38,7 @@ type transfer struct {
 	ended    time.Time
 }
 
-func runTransfersSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
+func runTransfersSeed(t *testing.T, ids *bubble.IDs, seed uint64) *world {
 	return runWorld(t, ids, seed, func(w *world) {
 		w.backup = true
 		x := &transfers{world: w}

@@ -1,7 +1,10 @@
-package disaster
+// Package bubble makes the models that run in synctest bubbles depend only on their seeds.
+package bubble
 
 import (
 	cryptorand "crypto/rand"
+	"fmt"
+	"hash/fnv"
 	"io"
 	"math/rand/v2"
 	"regexp"
@@ -12,10 +15,10 @@ import (
 	"time"
 )
 
-// seededIDs replaces the reader of crypto/rand, from which tierfs takes its ids. They break ties,
+// IDs replaces the reader of crypto/rand, from which tierfs takes its ids. They break ties,
 // such as between two copies of a segment. Seeds run in parallel, so each draw is attributed to its
 // seed by its synctest bubble.
-type seededIDs struct {
+type IDs struct {
 	system io.Reader
 
 	mu      sync.Mutex         // guards bubbles and the streams
@@ -29,16 +32,16 @@ type stream struct {
 	draws map[uint64]uint64
 }
 
-// seedIDs installs the reader for the duration of a test, which must not be parallel.
-func seedIDs(t *testing.T) *seededIDs {
-	ids := &seededIDs{system: cryptorand.Reader, bubbles: map[string]*stream{}}
+// SeedIDs installs the reader for the duration of a test, which must not be parallel.
+func SeedIDs(t *testing.T) *IDs {
+	ids := &IDs{system: cryptorand.Reader, bubbles: map[string]*stream{}}
 	cryptorand.Reader = ids
 	t.Cleanup(func() { cryptorand.Reader = ids.system })
 	return ids
 }
 
-// use makes the draws in the caller's bubble depend on a seed, until the bubble's test ends.
-func (ids *seededIDs) use(t *testing.T, seed uint64) {
+// Use makes the draws in the caller's bubble depend on a seed, until the bubble's test ends.
+func (ids *IDs) Use(t *testing.T, seed uint64) {
 	bubble := currentBubble()
 	if bubble == "" {
 		t.Fatal("the header of a stack trace no longer names the synctest bubble")
@@ -53,7 +56,8 @@ func (ids *seededIDs) use(t *testing.T, seed uint64) {
 	})
 }
 
-func (ids *seededIDs) Read(p []byte) (int, error) {
+// Read implements [io.Reader].
+func (ids *IDs) Read(p []byte) (int, error) {
 	caller := drawingFunction()
 	if strings.Contains(caller, "/durable.") { // the many temporary names are not worth a stack trace
 		return ids.system.Read(p)
@@ -65,9 +69,9 @@ func (ids *seededIDs) Read(p []byte) (int, error) {
 	if s == nil {
 		return ids.system.Read(p)
 	}
-	sequence := hashOf(s.seed, time.Now().UnixNano(), caller)
+	sequence := Hash(s.seed, time.Now().UnixNano(), caller)
 	s.draws[sequence]++
-	random := rand.New(rand.NewPCG(sequence, hashOf(sequence, s.draws[sequence])))
+	random := rand.New(rand.NewPCG(sequence, Hash(sequence, s.draws[sequence])))
 	for i := range p {
 		p[i] = byte(random.Uint32())
 	}
@@ -96,5 +100,12 @@ func currentBubble() string {
 
 var idPattern = regexp.MustCompile(`\b([0-9a-f]{16}){1,2}\b|probe-\w+`)
 
-// withoutIDs masks the ids in a text. Goroutines that draw in the same instant may swap their ids.
-func withoutIDs(text string) string { return idPattern.ReplaceAllLiteralString(text, "*") }
+// WithoutIDs masks the ids in a text. Goroutines that draw in the same instant may swap their ids.
+func WithoutIDs(text string) string { return idPattern.ReplaceAllLiteralString(text, "*") }
+
+// Hash returns the same number in every process.
+func Hash(parts ...any) uint64 {
+	h := fnv.New64a()
+	fmt.Fprintln(h, parts...)
+	return h.Sum64() * 0x9e3779b97f4a7c15 // spreads the last bytes over the high bits
+}
