@@ -1,4 +1,4 @@
-//go:build system
+//go:build nightly
 
 package accident
 
@@ -7,11 +7,13 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafkasim"
+	"github.com/tierfs/tierfs/internal/suites/accident"
+	"github.com/tierfs/tierfs/internal/testutil/kafkasim"
 )
 
 var (
@@ -47,16 +49,32 @@ func run(m *testing.M) (status int, err error) {
 	return m.Run(), nil
 }
 
-// runPlans runs each plan as a subtest. A plan mostly waits, so more of them run at the same time
-// than t.Parallel would allow.
-func runPlans(t *testing.T, plans []plan) {
+// runPlans runs each plan as a subtest on real mounts, and compares its results with those of the simulation.
+// A plan mostly waits, so more of them run at the same time than t.Parallel would allow.
+func runPlans(t *testing.T, plans []accident.Plan) {
+	// The simulation must not run while this process forks, because the child would have its file locks.
+	simulated := make([][]string, len(plans))
+	t.Run("simulated", func(t *testing.T) {
+		s := accident.NewSimulation(t)
+		for i, p := range plans {
+			if !p.NeedsHost() {
+				t.Run(p.Name(), func(t *testing.T) { simulated[i] = s.Run(t, p, *verbose).Results })
+			}
+		}
+	})
+
 	var running sync.WaitGroup
 	slots := make(chan struct{}, *concurrent)
-	for _, p := range plans {
+	for i, p := range plans {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			t.Run(fmt.Sprint("seed=", p.seed), func(t *testing.T) { newWorld(t, p).run() })
+			t.Run("mounted/"+p.Name(), func(t *testing.T) {
+				results := accident.Run(t, newHost(t), p, *verbose).Results
+				if !slices.Equal(results, simulated[i]) {
+					t.Errorf("%s: the results are %q on mounts, and %q in the simulation", p, results, simulated[i])
+				}
+			})
 		})
 	}
 	running.Wait()

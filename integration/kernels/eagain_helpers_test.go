@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/kafkasim"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/internal/testutil/kafkasim"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/kafkasim"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/kafkasim"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

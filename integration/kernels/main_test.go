@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/binaries"
-	"github.com/tierfs/tierfs/integration/internal/kafkasim"
+	"github.com/tierfs/tierfs/internal/testutil/kafkasim"
 )
 
 // Variables with which TestKernels starts this binary in a virtual machine.

@@ -2,6 +2,7 @@ package fakekafka
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 type Cluster struct {
 	t    testing.TB
 	fake *kfake.Cluster
+	net  *network // nil on loopback
 
 	mu      sync.Mutex
 	offsets map[string]Offsets // by the name of the partition's directory
@@ -29,7 +31,12 @@ type Offsets struct {
 // StartCluster starts a cluster of up to three brokers on loopback, which ends with the test.
 func StartCluster(t testing.TB, clusterID string, brokers int) *Cluster {
 	t.Helper()
-	fake, err := kfake.NewCluster(kfake.NumBrokers(brokers), kfake.ClusterID(clusterID))
+	return startCluster(t, kfake.NumBrokers(brokers), kfake.ClusterID(clusterID))
+}
+
+func startCluster(t testing.TB, options ...kfake.Opt) *Cluster {
+	t.Helper()
+	fake, err := kfake.NewCluster(options...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,13 +53,30 @@ func StartCluster(t testing.TB, clusterID string, brokers int) *Cluster {
 // Address returns the address of a broker.
 func (c *Cluster) Address() string { return c.fake.ListenAddrs()[0] }
 
-// CreateTopic creates a topic, and returns its id.
+// CreateTopic creates a topic whose leader is the first broker, and returns its id.
 func (c *Cluster) CreateTopic(name string, partitions int32, configs map[string]string) string {
 	c.t.Helper()
-	if err := c.fake.CreateTopic(name, partitions, configs); err != nil {
+	err := c.fake.CreateTopic(name, partitions, configs)
+	for p := range partitions {
+		err = errors.Join(err, c.fake.MoveTopicPartition(name, p, 0))
+	}
+	if err != nil {
 		c.t.Fatal(err)
 	}
-	return base64.RawURLEncoding.EncodeToString(c.fake.TopicInfo(name).TopicID[:])
+
+	id := c.fake.TopicInfo(name).TopicID
+	if c.net != nil {
+		id = c.net.replaceID(id)
+	}
+	return base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+// DeleteTopic deletes a topic.
+func (c *Cluster) DeleteTopic(name string) {
+	c.t.Helper()
+	if err := c.fake.DeleteTopic(name); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // SetOffsets changes what the cluster reports of a partition, such as "orders-0".
