@@ -136,10 +136,16 @@ func (w *world) deleteTopic(when sequel) {
 		}
 	}
 
-	w.kafka.DeleteTopic(topic)
 	for _, p := range w.topicLogs() {
 		for _, n := range p.replicas {
 			n.do(n.broker.Lead(p.name, p.epoch+1))
+		}
+	}
+	w.awaitBackupRounds(w.nodes) // the mounts have read the new epochs
+
+	w.kafka.DeleteTopic(topic)
+	for _, p := range w.topicLogs() {
+		for _, n := range p.replicas {
 			n.do(n.broker.Remove(p.name))
 		}
 		p.replicas = nil
@@ -206,15 +212,20 @@ func (w *world) settle() {
 	nodes = w.progress(nodes, "the probe is deleted", func(n *node) bool { return !w.hasObject(objects[n]) })
 
 	if w.plan.backup != noBackup {
-		since := time.Now()
-		hasRun := func(n *node) bool { return n.status().Backup.LastRound.After(since) }
-		w.progress(nodes, "the backup has run", hasRun)
-
-		// A mount that is allowed to stall can still claim to have backed up all records.
-		w.eventually("all backups have run", func() bool {
-			return !slices.ContainsFunc(w.mounted(), func(n *node) bool { return !hasRun(n) && !n.reports("not-owner") })
-		})
+		w.awaitBackupRounds(nodes)
 	}
+}
+
+// awaitBackupRounds waits for the next round of each mount's backup. Only the given nodes must have one.
+func (w *world) awaitBackupRounds(nodes []*node) {
+	since := time.Now()
+	hasRun := func(n *node) bool { return n.status().Backup.LastRound.After(since) }
+	w.progress(slices.Clone(nodes), "the backup has run", hasRun)
+
+	// A mount that is allowed to stall can still claim to have backed up all records.
+	w.eventually("all backups have run", func() bool {
+		return !slices.ContainsFunc(w.mounted(), func(n *node) bool { return !hasRun(n) && !n.reports("not-owner") })
+	})
 }
 
 // progress waits until done is true of each node, and returns those of which it is.

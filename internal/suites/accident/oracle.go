@@ -17,6 +17,8 @@ const (
 	silent violation = "a command hides a loss"
 	// startsLate is silent for `cat` without flags, if it lacks only the beginning of the log.
 	startsLate violation = "cat begins after the log start"
+	// readsDamage: a command stops at an upload that was corrupt, although the backup had those records.
+	readsDamage violation = "a command prefers a damaged upload"
 	// overclaimed: the status says that all committed records are in the store, and they are not.
 	overclaimed violation = "the status claims too much"
 	// wrong: a command returns a record that was never committed at its offset.

@@ -126,7 +126,11 @@ func (w *world) checkBackup(before *stored) {
 
 // checkOutput requires all records of owed or the exit status 1, and only valid records, in order.
 func (w *world) checkOutput(out output, partition string, owed []record, valid func(record) bool) {
-	if missing := out.lacks(partition, owed); len(missing) > 0 && out.code != 1 {
+	missing := out.lacks(partition, owed)
+	if len(missing) > 0 && strings.Contains(out.stderr, "a batch is damaged") {
+		w.report(readsDamage, "%s: %s lacks %s: %s", partition, out.command, describe(missing), out.stderr)
+	}
+	if len(missing) > 0 && out.code != 1 {
 		v := silent
 		if out.command == "cat" && len(out.records[partition]) > 0 && slices.Equal(missing, owed[:len(missing)]) {
 			v = startsLate

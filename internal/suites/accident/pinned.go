@@ -37,7 +37,7 @@ var knownFaults = []knownFault{
 	{
 		cause: "a damaged leader-epoch-checkpoint that is well-formed decides which records belong to the log",
 		plans: map[string][]violation{
-			"flip a bit of a record: all files of the partition: broker running: no restart":          {lost},
+			"flip a bit of a record: all files of the partition: broker running: no restart":          {lost, readsDamage},
 			"flip a bit of a record: all files of the partition: broker running: clean restart":       {lost},
 			"flip a bit of a leader epoch: all files of the partition: broker stopped: clean restart": {overclaimed, silent},
 		},
