@@ -65,20 +65,12 @@ type server struct {
 	paths    map[handle]string // where each inode was at the last search
 }
 
-// serve responds to the calls until no thread has the filter any more.
+// serve responds to the calls, and returns only after an error.
 func serve(listener int) error {
 	s, table := &server{listener: listener, paths: map[handle]string{}}, handlers()
 	for {
-		events := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		_, err := unix.Poll(events, -1)
-		if events[0].Revents&unix.POLLHUP != 0 {
-			return nil
-		}
-
 		var c call
-		if err == nil {
-			err = s.ioctl(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&c))
-		}
+		err := s.ioctl(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&c))
 		if err == nil {
 			err = s.respond(&c, table[c.number](s, &c))
 		}

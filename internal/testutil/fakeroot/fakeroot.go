@@ -43,23 +43,26 @@ func supervise() (status int, _ error) {
 	listeners, ended := make(chan int, 1), make(chan error, 1)
 	go func() { ended <- runFiltered(listeners) }()
 
-	var err error
+	// The listener cannot tell when the child has ended, because the filter may be on the main thread, which
+	// never ends. The caller's exit stops the server, and kills a child that is left.
+	broken := make(chan error, 1)
 	if listener, ok := <-listeners; ok {
-		err = serve(listener)
-	}
-	if err != nil {
-		return 0, err // the exit kills the child
+		go func() { broken <- serve(listener) }()
 	}
 
-	err = <-ended
+	var err error
+	select {
+	case err = <-ended:
+	case err = <-broken:
+	}
 	if exit, failed := errors.AsType[*exec.ExitError](err); failed {
 		return max(exit.ExitCode(), 1), nil
 	}
 	return 0, err
 }
 
-// runFiltered puts its thread under the filter, and starts the child from it, which inherits the filter. The
-// thread ends with the goroutine.
+// runFiltered puts its thread under the filter, and starts the child from it, which inherits the filter. No
+// other goroutine runs on that thread afterwards.
 func runFiltered(listeners chan<- int) error {
 	defer close(listeners)
 	runtime.LockOSThread()
