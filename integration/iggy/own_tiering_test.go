@@ -45,8 +45,11 @@ func TestTopicThatIggyTiers(t *testing.T) {
 		m.serve()
 	}
 
-	if out := m.restoreAndServe(m.loseMachine()...); !strings.Contains(out, "Iggy tiers this topic itself") {
-		t.Errorf("the restore says: %s", out)
+	r, err := m.daemon.Run(m.ctx, m.restoreArgs(m.loseMachine()...)...)
+	if err != nil || r.Code != 1 || !strings.Contains(r.Stdout+r.Stderr, "Iggy tiers this topic itself") {
+		t.Errorf("the restore: %+v, %v", r, err)
 	}
+	m.must(m.daemon.Start(m.ctx))
+	m.serve()
 	m.wantAll(0, 0, 2000)
 }

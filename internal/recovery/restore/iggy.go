@@ -238,12 +238,15 @@ func (b *iggyRules) reportNotUploaded() {
 		}
 		b.result.Findings = append(b.result.Findings, f)
 	}
-	for _, name := range b.volume.TieredByIggy() {
-		if _, local := b.local[name]; !local {
-			f := catalog.PartitionFinding(catalog.NotUploaded, name, "not restored, because Iggy tiers this topic itself")
-			b.result.Lost = append(b.result.Lost, f.String())
-			b.result.Findings = append(b.result.Findings, f)
-		}
+
+	b.journal.TieredByBroker = slices.DeleteFunc(b.volume.TieredByIggy(), func(name string) bool {
+		_, local := b.local[name]
+		return local
+	})
+	for _, name := range b.journal.TieredByBroker {
+		f := catalog.PartitionFinding(catalog.NotUploaded, name, "not restored, because Iggy tiers this topic itself")
+		b.result.Lost = append(b.result.Lost, f.String())
+		b.result.Findings = append(b.result.Findings, f)
 	}
 	slices.Sort(b.result.Lost)
 }

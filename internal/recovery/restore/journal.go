@@ -45,6 +45,8 @@ type journal struct {
 	Behind []string `json:"behind,omitempty"`
 	// DamagedBackups names the volumes whose unusable tail indexes may have had newer records.
 	DamagedBackups []string `json:"damaged_backups,omitempty"`
+	// TieredByBroker has the partitions that the directory lacks because the broker tiers them itself.
+	TieredByBroker []string `json:"tiered_by_broker,omitempty"`
 	// Broker is the broker's identity, as the owner object recorded it before the restore claimed
 	// the volume.
 	Broker string `json:"broker,omitempty"`

@@ -228,6 +228,9 @@ func (r *run) finish() (Result, error) {
 	case len(r.journal.Behind) > 0:
 		return result, fmt.Errorf("%w: the directory can be mounted, but the backup was behind, so only another replica can have "+
 			"the later records; for example %s", ErrIncomplete, slices.Min(r.journal.Behind))
+	case len(r.journal.TieredByBroker) > 0:
+		return result, fmt.Errorf("%w: the directory can be mounted, but lacks the partitions that Iggy tiers itself, such as %s",
+			ErrIncomplete, slices.Min(r.journal.TieredByBroker))
 	case lacksGroups:
 		return result, ErrNoOffsets
 	}

@@ -183,7 +183,10 @@ func TestPartitionThatIggyTiers(t *testing.T) {
 	n.upload(iggyPartition, 1)
 	describe()
 	o := n.options(t, dir)
-	r := mustRun(t, o)
+	r, err := runAsPredicted(t, o)
+	if !errors.Is(err, ErrIncomplete) {
+		t.Errorf("a restore that leaves out a partition returns %v", err)
+	}
 	if _, err := os.Stat(filepath.Join(dir, iggyOther)); err == nil || !strings.Contains(strings.Join(r.Lost, "\n"), "Iggy tiers this topic itself") {
 		t.Errorf("the partition: %v; the report: %q", err, r.Lost)
 	}
