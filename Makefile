@@ -21,7 +21,7 @@ VERSITYGW := internal/objstore/s3/s3test/versitygw
 # The linter is a module of its own, so that its dependencies are not those of tierfs.
 LINTER := internal/tools/lint
 
-.PHONY: build compiled reference setup lint lint-clients test-unit test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-cloud test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages release publish
+.PHONY: build compiled reference setup lint lint-clients test-unit test-unprivileged test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-cloud test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages release publish
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -141,6 +141,10 @@ test-unit:
 	GOGC=400 RAPID_SEED=$${RAPID_SEED:-1} go test -vet=off -p $$(($$(nproc) + 2)) ./...
 	go test -vet=off -count=1 ./internal/tools/imports # as in lint
 
+# The same tests as the user nobody, for whom only /tmp is certain to be accessible.
+test-unprivileged: build/packages.stamp
+	TMPDIR=/tmp scripts/sandbox.sh --memory scripts/unprivileged.sh $(MAKE) test-unit
+
 # Those and the tests with the tag system, including a real mount under a real Kafka. On a new machine
 # the set-up mostly waits for downloads, so the code is compiled at the same time.
 test:
@@ -151,11 +155,10 @@ test:
 test-ci: setup
 	scripts/sandbox.sh --no-flush scripts/test.sh ci
 
-# Every test that needs only `make setup`, except those that have passed on this tree. PART=a,b
-# selects parts, and SEED=N replaces the seed that the first run has chosen. See scripts/test-all.sh.
-SEED := $(shell echo $$SRANDOM)
+# Every test that needs only `make setup`, with fixed seeds, except those that have passed on this tree.
+# PART=a,b selects parts. See scripts/test-all.sh.
 test-all: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS)
-	@$(if $(filter command line,$(origin SEED)),TIERFS_TEST_SEED='$(SEED)') scripts/test-all.sh '$(PART)'
+	@scripts/test-all.sh '$(PART)'
 
 # The checks that must pass before a change is merged.
 ci:
@@ -254,7 +257,9 @@ bench-cold: bench
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
-# against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
+# against one more emulator; a sweep over a million objects; 20,000 seeds of the disaster model; and
+# the accident model's enumeration. Each run has a new seed, unless SEED=N repeats one.
+SEED := $(shell echo $$SRANDOM)
 soak: export TIERFS_TEST_SEED := $(SEED)
 soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	@echo "== make soak SEED=$(SEED)"
@@ -270,6 +275,8 @@ soak: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS) fuzz
 	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 60m ./internal/bucket/share
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 20m -v ./upload/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 180m ./internal/suites/disaster
+	scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 90m ./internal/suites/accident
+	scripts/sandbox.sh --no-flush go test -tags $(SUITES) -count=1 -timeout 60m ./integration/accident
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.
 packages:

@@ -4,20 +4,20 @@
 # the selected parts have passed.
 #
 # A run continues after a failure, and records each job as soon as it ends, so you can interrupt it.
-# The next run keeps the seed, and begins with what has failed.
+# The next run begins with what has failed.
 #
 # A pass counts for the content of the working tree, so a commit does not affect it.
 #   - After a change of a _test.go file, its package and the part "checks" run again. So do the
 #     packages that may read Go source: those in internal/tools, and those with a string that ends
 #     in ".go".
 #   - All jobs run again after a change of any other file that git does not ignore, including the
-#     manual, or of the seed, the version or flags of Go, the kernel, or a TIERFS_ or RAPID_ variable.
+#     manual, or of the version or flags of Go, the kernel, or a TIERFS_ or RAPID_ variable.
 #   - A job gets no pass if such a file changes during the run.
 #   - Remove build/test-all after you upgrade other software on the machine, such as Java.
 #
-# build/test-all has the seed, and a file for each job with its last result, the hash of its inputs
-# and its seconds. Go's test cache cannot replace that: it does not know what child processes read,
-# and many tests build tierfs in one.
+# build/test-all has a file for each job with its last result, the hash of its inputs and its seconds.
+# Go's test cache cannot replace that: it does not know what child processes read, and many tests
+# build tierfs in one.
 set -euo pipefail
 shopt -s inherit_errexit
 
@@ -46,7 +46,7 @@ inputs() {
 
   uname -r
   go env GOVERSION GOFLAGS GOEXPERIMENT GOARCH CGO_ENABLED | xargs -n 1 | LC_ALL=C sort -u
-  env -u TIERFS_TEST_BINARIES | grep -E '^(TIERFS_|RAPID_|GO(DEBUG|GC|MAXPROCS|MEMLIMIT|RACE)=)' | LC_ALL=C sort
+  env -u TIERFS_TEST_BINARIES | sed -nE '/^(TIERFS_|RAPID_|GO(DEBUG|GC|MAXPROCS|MEMLIMIT|RACE)=)/p' | LC_ALL=C sort
 }
 
 # change_times also reveals an edit that was undone.
@@ -122,7 +122,7 @@ results() {
 finish() {
   results >"$work/results"
 
-  echo "== make test-all SEED=$TIERFS_TEST_SEED"
+  echo "== make test-all"
   awk -v selected=" ${selected[*]} " '
     !($3 in seconds) { parts[++n] = $3 }
     { count[$3, $1]++; seconds[$3] += $2 / $4 }
@@ -159,16 +159,10 @@ if [ "${1-}" = --status ]; then
   shift
 fi
 
-seed=${TIERFS_TEST_SEED:-$(cat "$state/seed" 2>/dev/null || echo "$SRANDOM")}
-if [[ ! $seed =~ ^(0|[1-9][0-9]{0,17})$ ]]; then
-  echo "the seed '$seed' is not a whole number of at most 18 digits without leading zeros" >&2
-  exit 2
-fi
-
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work" # tests run the binaries as other users, too
-export TIERFS_TEST_BINARIES=$work TIERFS_TEST_SEED=$seed
+export TIERFS_TEST_BINARIES=$work
 export GOFLAGS="${GOFLAGS-} -trimpath" # as in the Makefile, so that a direct call has the same inputs
 
 change_times >"$work/change-times" # before the hashes, so that no edit falls between the two
@@ -184,12 +178,11 @@ for part in "${selected[@]:-}"; do
 done
 
 mkdir -p "$state"
-if [ "${#to_run[@]}" -gt 0 ]; then echo "$seed" >"$state/seed"; fi
 
 trap finish INT TERM
 for result in "${to_run[@]}"; do
   for part in "${selected[@]}"; do
-    sed -nE "/^$result [0-9]+ $part /p" "$work/results" | run_jobs "$part: the $result jobs, with SEED=$seed" || finish
+    sed -nE "/^$result [0-9]+ $part /p" "$work/results" | run_jobs "$part: the $result jobs" || finish
   done
 done
 finish

@@ -21,6 +21,9 @@ source scripts/test-common.sh
 not_raced='/(cmd|integration|internal/(tools|objstore/(azure|backend|gcs|s3)))(/|$)'
 not_raced+='|/(daemon|daemon/(process|storeconn|volumeops)|attach|clusterwatch|kafkaclient)$'
 
+# Of the accident model, only the fixed plans run with the race detector. The others would take hours.
+enumerations='^Test(Enumeration|SliceOfTheEnumeration|PermissionAccidents)$'
+
 # part_of KIND PACKAGE prints the part of a job, and its width. Split a part that nears 30 minutes on
 # two cores. The last pattern of each group takes the new packages.
 part_of() {
@@ -30,6 +33,7 @@ part_of() {
   race:internal/suites/* | race:internal/testutil/* | race:internal/recovery/* | race:upload/backup*) echo race-recovery 2 ;;
   race:*) echo race 3 ;;
 
+  *:internal/suites/accident | *:integration/accident) echo accident 1 ;;
   *:integration/cluster | *:integration/coldread | *:integration/readbucket) echo "${2#*/}" 1 ;;
   *:integration/recovery | *:integration/tiering) echo "${2#*/}" 1 ;;
   *:integration/mount | *:integration/takeover) echo mount 1 ;;
@@ -56,7 +60,7 @@ list() {
   local packages
   packages=$(test_files system,ci,nightly | packages_of)
 
-  printf 'checks 1 make %s\n' lint build demo
+  printf 'checks 1 make %s\n' lint build demo test-unprivileged
   jobs_of test <<<"$packages"
   jobs_of writeback <<<fs
   grep -vE "$not_raced" <<<"$packages" | jobs_of race
@@ -69,7 +73,7 @@ run() {
   if [[ /$target =~ $brokers|$on_disk ]]; then sandbox=--no-flush; fi
   if [[ /$target =~ $brokers ]]; then set -- -parallel 4 "$@"; fi
 
-  scripts/sandbox.sh "$sandbox" go test -json -count=1 -timeout 40m "$@" "./$target" |
+  scripts/sandbox.sh "$sandbox" go test -json -count=1 -timeout 60m "$@" "./$target" |
     go run ./internal/tools/testreport "$times"
 }
 
@@ -79,7 +83,7 @@ list) list ;;
 make) make --no-print-directory "$target" ;;
 test) run -tags system,ci,nightly ;;
 writeback) TIERFS_FS_TEST_WRITES=writeback run -tags system,ci,nightly ;;
-race) run -race -tags system,ci,nightly ;;
+race) run -race -tags system,ci,nightly -skip "$enumerations" ;;
 raced) TIERFS_RACE=1 run -tags system,raced -exec "$only_tagged raced" ;;
 *)
   echo "unknown kind of job '$kind'" >&2

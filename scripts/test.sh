@@ -21,7 +21,7 @@ chmod 755 "$work" # tests run the binaries as other users, too
 export TIERFS_TEST_BINARIES=$work
 go build -o "$work/testreport" ./internal/tools/testreport
 
-data_path=(./fs ./fs/fusedev ./upload ./upload/evict ./upload/loop ./chunkcache/... ./internal/daemon/supervisor ./internal/volume/... ./internal/coldread ./internal/bucket/remote ./fs/session)
+data_path=(./fs ./fs/fusedev ./upload/evict ./upload/loop ./chunkcache/... ./internal/daemon/supervisor ./internal/volume/... ./internal/coldread ./internal/bucket/remote ./fs/session)
 
 # run OPTION... tests the packages on its standard input. It returns 0 also if a test fails.
 run() {

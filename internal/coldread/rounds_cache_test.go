@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/objstore"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // highLatencyStore responds to each GET after 30 ms with zeros.
@@ -75,7 +76,7 @@ func TestFetchRoundIsFast(t *testing.T) {
 			ctx := nameThread(t, "request-handler")
 			p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 			began := time.Now()
-			for _, n := range rand.Perm(partitions)[:c.read] {
+			for _, n := range seedtest.Rand(t).Perm(partitions)[:c.read] {
 				r := Request{Segment: new(Segment), Partition: partitionDir(n), Object: targets[n].Object, Buf: make([]byte, 4096)}
 				r.IsOldest = func(int64) bool { return false }
 				r.Predict = func(int64) []chunkcache.PrefetchTarget { return slices.Clone(targets) }

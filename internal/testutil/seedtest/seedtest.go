@@ -1,5 +1,5 @@
 // Package seedtest gives randomized tests their seeds. The seeds are the same in every run, unless
-// the environment variable TIERFS_TEST_SEED selects others. `make test-all` sets it to a fresh number.
+// the environment variable TIERFS_TEST_SEED selects others. `make soak` sets it to a fresh number.
 package seedtest
 
 import (

@@ -19,7 +19,6 @@ if [ "$1" = list ]; then
 	exit
 fi
 echo "$2" >>build/ran
-echo "$TIERFS_TEST_SEED" >>build/seeds
 if [ -e "build/$2.sh" ]; then
 	mv "build/$2.sh" build/once
 	. build/once
@@ -47,12 +46,11 @@ func TestScript(t *testing.T) {
 			{"run two,one", "lint a", 0, "all parts have passed"},
 			{"git add . && touch a/a.go && run", "", 0, "all parts have passed"},
 		},
-		"failures run first, with the same seed": {
+		"failures run first": {
 			{"echo false >build/b.sh && run", all, 1, "failed in its last run: test b (part two)"},
 			{"echo false >build/b.sh && run", "b", 1, "NOT PASSED"},
 			{"run one", "", 0, "but not all others"},
 			{"echo fix >a/a.go && run", "b lint a c", 0, ""},
-			{"sort -u build/seeds | cmp - build/test-all/seed", "", 0, ""},
 		},
 		"an interruption": {
 			{"echo 'kill -INT 0' >build/c.sh && run two,one", "b c", 1, "NOT PASSED on this tree: 3 "},
@@ -69,8 +67,7 @@ func TestScript(t *testing.T) {
 			{"touch 'new page.md' && run", all, 0, ""},
 			{"chmod +x a/a.go && run", all, 0, ""},
 			{"rm a/a.go && run", all, 0, ""},
-			{"TIERFS_TEST_SEED=7 run", all, 0, "SEED=7\n"},
-			{"GOFLAGS=-short run", all, 0, "SEED=7\n"},
+			{"GOFLAGS=-short run", all, 0, ""},
 			{"GOFLAGS=-short TIERFS_SOAK=1 run", all, 0, ""},
 		},
 		"an edit during the run": {
@@ -81,7 +78,6 @@ func TestScript(t *testing.T) {
 		"bad input": {
 			{"run one,three", "", 2, "the parts are: one two"},
 			{"run ' '", "", 2, "unknown part"},
-			{"TIERFS_TEST_SEED=x run", "", 2, "not a whole number"},
 			{"touch build/broken-list && run", "", 1, ""},
 		},
 	} {
