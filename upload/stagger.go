@@ -32,6 +32,15 @@ func (u *uploader) SkipStagger(p *volume.Partition) {
 	u.skipStaggerLocked(q, now)
 }
 
+// expireEarlySkips forgets the requests for partitions that the broker has deleted before their next refresh.
+func (u *uploader) expireEarlySkips() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	maps.DeleteFunc(u.earlySkips, func(_ *volume.Partition, requested time.Time) bool {
+		return time.Since(requested) > share.StaggerWindow
+	})
+}
+
 // skipStaggerLocked is SkipStagger for a caller that holds u.mu.
 func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far

@@ -126,6 +126,13 @@ func TestSkipStaggerBeforeTheQueueExists(t *testing.T) {
 		if until := u.queues[p].skipStaggerUntil; time.Until(until) != share.StaggerWindow || len(u.earlySkips) > 0 {
 			t.Errorf("the queue skips the delay until %v, and %d requests are left", until, len(u.earlySkips))
 		}
+
+		u.SkipStagger(new(volume.Partition)) // one that is never refreshed
+		time.Sleep(share.StaggerWindow + time.Second)
+		u.refreshAll(nil)
+		if len(u.earlySkips) > 0 {
+			t.Error("the request for a deleted partition stays")
+		}
 	})
 }
 

@@ -173,6 +173,7 @@ func (u *uploader) refreshAll(ps []*volume.Partition) (scanned int) {
 	for _, p := range ps {
 		scanned += u.refresh(p, true, marks)
 	}
+	u.expireEarlySkips()
 	return scanned
 }
 
