@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
@@ -41,11 +42,8 @@ func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marke
 		local[suffix], _ = durable.ReadFile(dir, stem+suffix, maxSidecarSize) // an unreadable file is replaced
 	}
 
-	// Another replica's indexes can have other entries. A running broker has mapped its own ones.
-	broker := tr.table.Broker()
-	index := broker.IndexSuffix()
-	if loaded && rec.Shared() && indexesOtherBatches(local[index], stored[index], rec.Size, broker.Format()) {
-		return nil
+	if loaded && rec.Shared() {
+		dropUnsafeIndexes(stored, local, rec.Size, tr.table.Broker())
 	}
 
 	for _, suffix := range slices.Sorted(maps.Keys(stored)) {
@@ -57,6 +55,19 @@ func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marke
 		}
 	}
 	return nil
+}
+
+// dropUnsafeIndexes removes those of another replica's files from stored that must not replace the local
+// ones under a running broker. Both maps are keyed by suffix.
+func dropUnsafeIndexes(stored, local map[string][]byte, size int64, broker *layout.Broker) {
+	index := broker.IndexSuffix()
+	hasOwnEntries := indexesOtherBatches(local[index], stored[index], size, broker.Format())
+
+	maps.DeleteFunc(stored, func(suffix string, content []byte) bool {
+		shrinks := len(content) < len(local[suffix]) // the broker would get SIGBUS in its mapping
+		isSparse := suffix == index || suffix == ".timeindex"
+		return shrinks || (hasOwnEntries && isSparse)
+	})
 }
 
 // indexesOtherBatches reports whether a valid local index has an entry for another position than the stored

@@ -2,35 +2,46 @@ package volume
 
 import (
 	"encoding/binary"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
-// A repair under a running broker keeps only an index that is valid and describes other batches.
-func TestIndexesOtherBatches(t *testing.T) {
+// Under a running broker, a repair writes only those files of another replica that cannot harm it.
+func TestDropUnsafeIndexes(t *testing.T) {
 	index := func(offsetsAndPositions ...uint32) (raw []byte) {
 		for _, field := range offsetsAndPositions {
 			raw = binary.BigEndian.AppendUint32(raw, field)
 		}
 		return raw
 	}
-	stored := index(10, 100, 20, 200)
+	same := index(10, 100, 20, 200)
+	kafka, err := layout.Find(layout.Kafka, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
 
+	const all = ".index .timeindex .txnindex"
 	for name, c := range map[string]struct {
-		local []byte
-		want  bool
+		index, timeIndex []byte
+		written          string
 	}{
-		"another replica's": {index(15, 150), true},
-		"the same":          {stored, false},
-		"short":             {stored[:8], false},
-		"missing":           {nil, false},
-		"zeros":             {make([]byte, len(stored)), false},
-		"wrong offsets":     {index(74, 100, 84, 200), false},
-		"beyond the end":    {index(15, 1500), false},
+		"another replica's":   {index: index(15, 150), written: ".txnindex"},
+		"short":               {index: same[:8], written: all},
+		"missing":             {written: all},
+		"zeros":               {index: make([]byte, len(same)), written: all},
+		"more zeros":          {index: make([]byte, 2*len(same)), written: ".timeindex .txnindex"},
+		"wrong offsets":       {index: index(74, 100, 84, 200), written: all},
+		"beyond the end":      {index: index(15, 1500), written: all},
+		"a longer time index": {index: same, timeIndex: make([]byte, 24), written: ".index .txnindex"},
 	} {
-		if got := indexesOtherBatches(c.local, stored, 300, segment.Kafka); got != c.want {
-			t.Errorf("%s: got %t", name, got)
+		stored := map[string][]byte{".index": same, ".timeindex": make([]byte, 12), ".txnindex": make([]byte, 34)}
+		dropUnsafeIndexes(stored, map[string][]byte{".index": c.index, ".timeindex": c.timeIndex}, 300, kafka)
+		if got := strings.Join(slices.Sorted(maps.Keys(stored)), " "); got != c.written {
+			t.Errorf("%s: the repair writes %s", name, got)
 		}
 	}
 }

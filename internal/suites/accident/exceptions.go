@@ -53,6 +53,11 @@ var exceptions = []exception{
 		},
 	},
 	{
+		limit:   "a running broker may have mapped a shared segment's index, so the repair does not shorten it",
+		allows:  []violation{grownIndex},
+		applies: func(p Plan, _ *accident) bool { return p.replicas > 1 },
+	},
+	{
 		limit:  "a segment cannot be uploaded while a directory has the name of its marker",
 		allows: []violation{stalled},
 		applies: func(_ Plan, a *accident) bool {

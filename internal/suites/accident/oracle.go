@@ -29,6 +29,8 @@ const (
 	unreported violation = "damage is not reported"
 	// unrepaired: `tierfs evict` has not brought back the bytes and the index of such a segment.
 	unrepaired violation = "damage is not repaired"
+	// grownIndex is unrepaired for an index that is longer than the original.
+	grownIndex violation = "an index stays too long"
 	// permanent: damage has even outlasted the eviction of all segments.
 	permanent violation = "damage outlasts the eviction"
 	// removedBatch: a repair that names no file has removed a batch of the log.

@@ -131,7 +131,11 @@ func (w *world) checkRepair(n *node, before *stored) {
 func (w *world) checkUsable(n *node, id segmentID, before *stored) {
 	index, err := w.files.ReadFile(n.path(segmentName(id.partition, id.base, ".index")))
 	if difference := compare(index, err, before.indexes[id]); difference != "" {
-		w.report(unrepaired, "the index of %s of %s (%s)", id, n.name, difference)
+		v := unrepaired
+		if len(index) > len(before.indexes[id]) {
+			v = grownIndex
+		}
+		w.report(v, "the index of %s of %s (%s)", id, n.name, difference)
 	}
 	if n.broker != nil && !slices.Contains(n.broker.Logs[id.partition].Segments, id.base) {
 		w.report(unrepaired, "the broker of %s runs without %s", n.name, id)
