@@ -123,9 +123,12 @@ func open(ctx context.Context, env process.Env, c *config.Config) (_ *daemon, er
 	d := newDaemon(env, c)
 	defer func() { err = d.closeAfter(err) }()
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	process.RaiseFileLimit(d.log)
 
-	if err := d.openComponents(ctx); err != nil {
+	if err := d.openDiskAndStore(ctx); err != nil {
+		return nil, err
+	}
+	process.RaiseFileLimit(d.log) // its warning would distract from a refusal of the directory
+	if err := d.openClusterAndVolume(ctx); err != nil {
 		return nil, err
 	}
 	if err := d.listen(); err != nil {
@@ -179,8 +182,8 @@ func (d *daemon) closeAfter(err error) error {
 	return errors.Join(err, d.keeper.DropAll())
 }
 
-// openComponents opens the backing directory, the store and the volume.
-func (d *daemon) openComponents(ctx context.Context) (err error) {
+// openDiskAndStore opens the backing directory and the store.
+func (d *daemon) openDiskAndStore(ctx context.Context) (err error) {
 	if err := d.checkCommandConfig(); err != nil {
 		return err
 	}
@@ -200,7 +203,11 @@ func (d *daemon) openComponents(ctx context.Context) (err error) {
 	d.closers.push(d.conn.Close)
 	d.conn.ReadAhead.SetSize(settings.SequentialMemory(d.cfg, d.memory.atStart))
 	d.dir.location = d.conn.Location
+	return nil
+}
 
+// openClusterAndVolume must follow openDiskAndStore.
+func (d *daemon) openClusterAndVolume(ctx context.Context) error {
 	d.kafka = d.newKafkaWatcher()
 	d.cluster = d.newCluster()
 	if err := d.openVolume(ctx); err != nil {

@@ -58,7 +58,10 @@ func StartHeadless(ctx context.Context, c *config.Config, o HeadlessOptions) (_ 
 	d.shareWait = o.ShareWait
 	d.kafkaOptions = o.Kafka
 
-	if err := d.openComponents(ctx); err != nil {
+	if err := d.openDiskAndStore(ctx); err != nil {
+		return nil, err
+	}
+	if err := d.openClusterAndVolume(ctx); err != nil {
 		return nil, err
 	}
 	if err := d.dir.restrict(d.volume); err != nil {
