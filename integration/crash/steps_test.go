@@ -41,7 +41,8 @@ func sourceSteps(t *testing.T) map[string]bool {
 	found := map[string]bool{}
 	var operations, suffixes []string
 	for _, path := range files {
-		if strings.HasSuffix(path, "_test.go") || withoutDaemon.MatchString(path) || strings.Contains(path, "/objstore/") {
+		isTest := strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/suites/")
+		if isTest || withoutDaemon.MatchString(path) || strings.Contains(path, "/objstore/") {
 			continue
 		}
 		src, err := os.ReadFile(path)
