@@ -21,7 +21,7 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 		switch {
 		case !e.Type().IsRegular():
 			if isRegularFileName(name) && (at != "" || !backing.IsGuard(name)) {
-				l.found(ForeignFile, where, "is "+kindOf(e.Type())+" where a regular file is expected", "move it elsewhere")
+				l.found(ForeignFile, where, "is "+kindOf(e.Type())+" where a regular file is expected", foreignFileFix(e.Type()))
 			}
 		case strings.HasPrefix(name, backing.TwinPrefix):
 			l.found(SetAside, where, "was set aside at a mount, because the segment has two copies: a local file and this marker",
@@ -67,4 +67,13 @@ func (d *directory) checkReadable(kind Kind, err error, at, remedy string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.foundf(kind, at, remedy, "cannot be read: %v", err)
 	}
+}
+
+// foreignFileFix returns the fix for an entry that should be a regular file. A broker follows a symbolic link, so
+// its target can have records that exist nowhere else.
+func foreignFileFix(mode os.FileMode) string {
+	if mode&os.ModeSymlink != 0 {
+		return "if it points to the original file, move that file into its place; otherwise move it elsewhere"
+	}
+	return "move it elsewhere"
 }

@@ -75,11 +75,21 @@ func (n *node) checkAndRepair() {
 	r := n.ran("check --repair", n.tierfs.Repair())
 	obstacles := obstacleAdvice.FindAllStringSubmatch(r.Stdout, -1)
 	for _, match := range obstacles {
-		n.w.must(n.w.files.RemoveAll(n.path(match[1])))
+		n.w.must(n.clearObstacle(n.path(match[1]), match[0]))
 	}
 	if len(obstacles) > 0 {
 		n.ran("check --repair", n.tierfs.Repair())
 	}
+}
+
+// clearObstacle follows the advice of a finding about a symlink or a directory.
+func (n *node) clearObstacle(path, advice string) error {
+	files := n.w.files
+	original, err := files.Readlink(path)
+	if err != nil || !files.Exists(original) || !strings.Contains(advice, "move that file into its place") {
+		return files.RemoveAll(path)
+	}
+	return errors.Join(files.Remove(path), files.Move(original, path))
 }
 
 // removeWhere removes the files and directories in the log directory of which a condition is true.
