@@ -57,26 +57,25 @@ func (tr *Transfers) restoreIndexes(ctx context.Context, p *Partition, rec marke
 	return nil
 }
 
-// dropUnsafeIndexes removes those of another replica's files from stored that must not replace the local
-// ones under a running broker. Both maps are keyed by suffix.
+// dropUnsafeIndexes removes those files from stored that must not replace the local ones under a running
+// broker, because the upload may be another replica's. Both maps are keyed by suffix.
 func dropUnsafeIndexes(stored, local map[string][]byte, size int64, broker *layout.Broker) {
 	index := broker.IndexSuffix()
-	hasOwnEntries := indexesOtherBatches(local[index], stored[index], size, broker.Format())
+	own, err := segment.Boundaries(local[index], size, broker.Format())
+	if err != nil { // the local files are of no use to the broker
+		return
+	}
+
+	// An index with the stored positions is the stored one, or damaged: it may be short, have zeros, or have
+	// the offsets that log recovery has read from a damaged segment.
+	others, _ := segment.Boundaries(stored[index], size, broker.Format()) // an invalid index has no positions
+	hasOwnEntries := !slices.Equal(own, others[:min(len(own), len(others))])
 
 	maps.DeleteFunc(stored, func(suffix string, content []byte) bool {
 		shrinks := len(content) < len(local[suffix]) // the broker would get SIGBUS in its mapping
 		isSparse := suffix == index || suffix == ".timeindex"
 		return shrinks || (hasOwnEntries && isSparse)
 	})
-}
-
-// indexesOtherBatches reports whether a valid local index has an entry for another position than the stored
-// one. Otherwise it is the same index, or damaged: it may be short, have zeros, or have the offsets that log
-// recovery has read from a damaged segment.
-func indexesOtherBatches(local, stored []byte, size int64, format segment.Format) bool {
-	own, err := segment.Boundaries(local, size, format)
-	others, _ := segment.Boundaries(stored, size, format) // an invalid index has no positions
-	return err == nil && !slices.Equal(own, others[:min(len(own), len(others))])
 }
 
 // writeThroughMount calls Options.WriteFile for a file of the sealed segment at a base offset. A new file

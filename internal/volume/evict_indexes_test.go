@@ -36,6 +36,7 @@ func TestDropUnsafeIndexes(t *testing.T) {
 		"more zeros":          {index: make([]byte, 2*len(same)), written: ".timeindex .txnindex"},
 		"wrong offsets":       {index: index(74, 100, 84, 200), written: all},
 		"beyond the end":      {index: index(15, 1500), written: all},
+		"with a trailer":      {index: append(slices.Clone(same), "done"...), written: all},
 		"a longer time index": {index: same, timeIndex: make([]byte, 24), written: ".index .txnindex"},
 	} {
 		stored := map[string][]byte{".index": same, ".timeindex": make([]byte, 12), ".txnindex": make([]byte, 34)}

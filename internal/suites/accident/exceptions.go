@@ -53,9 +53,9 @@ var exceptions = []exception{
 		},
 	},
 	{
-		limit:   "a running broker may have mapped a shared segment's index, so the repair does not shorten it",
+		limit:   "a running broker may have mapped a valid index, so the repair does not shorten it",
 		allows:  []violation{grownIndex},
-		applies: func(p Plan, _ *accident) bool { return p.replicas > 1 },
+		applies: func(_ Plan, a *accident) bool { return a.action.name == "extend with zeros" },
 	},
 	{
 		limit:  "a segment cannot be uploaded while a directory has the name of its marker",
