@@ -3,7 +3,9 @@ package accident
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -87,6 +89,17 @@ func (out output) lacks(partition string, want []record) []record {
 	return slices.DeleteFunc(slices.Clone(want), func(r record) bool { return slices.Contains(out.records[partition], r) })
 }
 
+var damagedOffsets = regexp.MustCompile(`offsets (\d+) to (\d+) cannot be read: \S+ a batch is damaged`)
+
+// blamesDamage reports whether the command says that a damaged upload has a record's offset.
+func (out output) blamesDamage(r record) bool {
+	return slices.ContainsFunc(damagedOffsets.FindAllStringSubmatch(out.stderr, -1), func(match []string) bool {
+		first, _ := strconv.ParseUint(match[1], 10, 64)
+		last, _ := strconv.ParseUint(match[2], 10, 64)
+		return first <= r.Offset && r.Offset <= last
+	})
+}
+
 // checkBackup requires that the records that the backup had are recoverable, that a command which
 // returns less says so, and that none returns a wrong record.
 func (w *world) checkBackup(before *stored) {
@@ -127,7 +140,7 @@ func (w *world) checkBackup(before *stored) {
 // checkOutput requires all records of owed or the exit status 1, and only valid records, in order.
 func (w *world) checkOutput(out output, partition string, owed []record, valid func(record) bool) {
 	missing := out.lacks(partition, owed)
-	if len(missing) > 0 && strings.Contains(out.stderr, "a batch is damaged") {
+	if slices.ContainsFunc(missing, out.blamesDamage) {
 		w.report(readsDamage, "%s: %s lacks %s: %s", partition, out.command, describe(missing), out.stderr)
 	}
 	if len(missing) > 0 && out.code != 1 {

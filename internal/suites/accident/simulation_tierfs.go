@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
@@ -73,6 +74,7 @@ writes = "through"
 
 // settle dates the files that tierfs has written, and lets the daemons react before the caller's next step.
 func (h *headless) settle() {
+	synctest.Wait() // until no daemon is changing files
 	h.must(h.machine.Date(h.volume.Dir))
 	time.Sleep(fastStep)
 }
