@@ -3,11 +3,14 @@
 package takeover
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
@@ -38,62 +41,145 @@ func TestAcknowledgedRecords(t *testing.T) {
 
 				f.Must(f.Broker.Kill())
 				up()
-				if left := endOffset(f, topic); left < p.acked.Load() {
-					t.Errorf("%s: %d of %d acknowledged records are left", topic, left, p.acked.Load())
-				}
+				wantRecords(f, topic, p.acked.Load())
 			}
 		})
 	}
 }
 
 // TestClusterWriteModes follows a cluster with the README's settings from its first mounts, at which
-// no broker responds, through a restart of all brokers, to the arrival of a topic with one replica.
+// no broker responds, through each way in which a broker comes to acknowledge records alone. The steps
+// build on each other.
 func TestClusterWriteModes(t *testing.T) {
 	t.Parallel()
-	c := fixture.NewCluster(t, 2, rig.Options{Store: fixture.FSStore(t), Settings: "[backup]\nenabled = true\n"})
+	c := newConnectedCluster(t, 3)
 	f := c.Nodes[0]
-	for _, n := range c.Nodes {
-		n.ReplaceSetting("[backup]", fmt.Sprintf("[kafka]\nbootstrap_servers = %q\n[backup]", f.Bootstrap()))
-	}
-	wantMode := func(n *fixture.Node, mode, why string) {
-		t.Helper()
-		if s := n.Status(); s.Writes != mode || !strings.Contains(s.WritesWhy, why) {
-			t.Fatalf("the mode is %s because %q; want %s because %q", s.Writes, s.WritesWhy, mode, why)
-		}
-	}
-
-	f.Must(c.Up(c.Ctx))
-	c.MustDo("create", "topic=replicated", "partitions=1", "replication=2")
-	c.MustDo("produce", "topic=replicated", "records=100")
+	c.MustDo("create", "topic=three", "partitions=1", "brokers=1,2,3")
+	c.MustDo("create", "topic=two-required", "partitions=1", "brokers=1,2", "config.min.insync.replicas=2")
+	c.MustDo("produce", "topic=three", "records=100")
 	for _, n := range c.Nodes {
 		wantMode(n, "through", "replication is unknown")
 	}
 
-	c.MustEach(func(r *rig.Rig) error { return r.Broker.Stop() })
-	c.MustEach(func(r *rig.Rig) error { return r.Daemon.Stop() })
-	c.MustEach(func(r *rig.Rig) error { return r.Daemon.Start(c.Ctx) })
-	c.MustEach(func(r *rig.Rig) error { return r.Broker.Start(c.Ctx) })
-	for _, n := range c.Nodes {
-		wantMode(n, "writeback", "")
-	}
-
-	c.MustDo("create", "topic=single", "partitions=1", "brokers=1")
-	p := startProducer(f, "single")
-	defer func() { t.Logf("the producer has reached the offset %d", p.acked.Load()) }()
-	p.awaitRecords(500)
-	f.Eventually("the status names the partition", func() (bool, error) {
-		return strings.Contains(f.Status().WritesWhy, "single-0"), nil
+	t.Run("a rolling restart", func(t *testing.T) {
+		c := c.In(t)
+		for _, n := range c.Nodes {
+			remount(n)
+			wantMode(n, "writeback", "")
+			c.AwaitInSync()
+		}
+		c.Nodes[0].Eventually("no partition is guarded", func() (bool, error) { return f.Status().WritesWhy == "", nil })
 	})
-	f.Must(f.Daemon.Kill())
-	p.finish("single")
-	f.Must(f.Broker.Kill())
 
-	// The last records before the kill may be lost, so the test only logs their number.
+	t.Run("two of three brokers are down", func(t *testing.T) {
+		f := f.In(t)
+		for _, n := range c.Nodes[1:] {
+			f.Must(n.Broker.Stop())
+		}
+		loseMountAfterWindow(f, "three")
+	})
+
+	t.Run("a single replica is being reassigned", func(t *testing.T) {
+		f := f.In(t)
+		f.MustDo("create", "topic=moving", "partitions=1", "brokers=1")
+		var move kadm.AlterPartitionAssignmentsReq
+		move.Assign("moving", 0, []int32{1, 2, 3})
+		moved, err := kadm.NewClient(f.ProducerOf("moving")).AlterPartitionAssignments(f.Ctx, move)
+		f.Must(errors.Join(err, moved.Error()))
+
+		awaitGuard(f, "moving-0 has no other in-sync replica")
+		loseMountAfterWindow(f, "moving")
+	})
+
+	// The guard may miss the last records before a kill, but it fails all later writes.
+	t.Run("a single replica arrives", func(t *testing.T) {
+		f := f.In(t)
+		f.MustDo("create", "topic=single", "partitions=1", "brokers=1")
+		awaitGuard(f, "single-0 is not known to have three replicas")
+
+		if p := loseMountUnderLoad(f, "single"); p.late.Load() > 0 {
+			t.Errorf("the broker acknowledged %d records that were sent after the mount's death", p.late.Load())
+		}
+		wantMode(f, "through", "single-0")
+	})
+}
+
+// TestStoppedFollower kills the daemon and the supervisor of a leader with two replicas and Kafka's default
+// min.insync.replicas, after its follower has stopped.
+func TestStoppedFollower(t *testing.T) {
+	t.Parallel()
+	c := newConnectedCluster(t, 2)
+	leader, follower := c.Nodes[0], c.Nodes[1]
+	c.MustDo("create", "topic=two", "partitions=1", "brokers=1,2")
+	remount(leader)
+	c.AwaitInSync()
+
+	leader.Must(follower.Broker.Stop())
+	p := loseMountUnderLoad(leader, "two")
+	wantRecords(leader, "two", p.acked.Load())
+	wantMode(leader, "through", "two-0")
+}
+
+// newConnectedCluster starts a cluster with the README's settings.
+func newConnectedCluster(t *testing.T, brokers int) *fixture.Cluster {
+	c := fixture.NewCluster(t, brokers, rig.Options{Store: fixture.FSStore(t), Settings: "[backup]\nenabled = true\n"})
+	for _, n := range c.Nodes {
+		n.ReplaceSetting("[backup]", fmt.Sprintf("[kafka]\nbootstrap_servers = %q\n[backup]", n.Bootstrap()))
+	}
+	c.Nodes[0].Must(c.Up(c.Ctx))
+	return c
+}
+
+func wantMode(n *fixture.Node, mode, why string) {
+	n.T.Helper()
+	if s := n.Status(); s.Writes != mode || !strings.Contains(s.WritesWhy, why) {
+		n.T.Fatalf("the mode is %s because %q; want %s because %q", s.Writes, s.WritesWhy, mode, why)
+	}
+}
+
+func awaitGuard(n *fixture.Node, why string) {
+	n.Eventually("the status says: "+why, func() (bool, error) { return strings.Contains(n.Status().WritesWhy, why), nil })
+}
+
+func remount(n *fixture.Node) {
+	n.Must(n.Broker.Stop())
+	n.Must(n.Daemon.Stop())
+	n.Must(n.Daemon.Start(n.Ctx))
+	n.Must(n.Broker.Start(n.Ctx))
+}
+
+// loseMountAfterWindow kills a mount with the write-back cache two seconds after it has taken some
+// records. That is the window which the manual promises.
+func loseMountAfterWindow(f *fixture.Node, topic string) {
+	wantMode(f, "writeback", "")
+	p := startProducer(f, topic)
+	p.awaitRecords(600)
+	p.stop()
+
+	time.Sleep(2 * time.Second)
+	f.Must(f.Daemon.Kill())
+	f.Must(f.Broker.Kill())
 	f.MustUp()
-	wantMode(f, "through", "single-0")
-	t.Logf("%d of %d acknowledged records are left", endOffset(f, "single"), p.acked.Load())
-	if p.late.Load() > 0 {
-		t.Errorf("the broker acknowledged %d records that were sent after the mount's death", p.late.Load())
+	wantRecords(f, topic, p.acked.Load())
+}
+
+// loseMountUnderLoad kills the daemon and the supervisor while a producer writes, and starts the node again.
+func loseMountUnderLoad(f *fixture.Node, topic string) *producer {
+	before := endOffset(f, topic)
+	p := startProducer(f, topic)
+	p.awaitRecords(before + 500)
+
+	f.Must(f.Daemon.Kill())
+	p.finish(topic)
+	f.Must(f.Broker.Kill())
+	f.MustUp()
+	return p
+}
+
+func wantRecords(f *fixture.Node, topic string, acked int64) {
+	f.T.Helper()
+	if left := endOffset(f, topic); left < acked {
+		f.T.Errorf("%s: %d of %d acknowledged records are left", topic, left, acked)
 	}
 }
 

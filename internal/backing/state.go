@@ -200,7 +200,8 @@ type Replication struct {
 	Cluster string `json:"cluster"`
 	// OtherBroker is set once the cluster has had a broker besides that of this directory.
 	OtherBroker bool `json:"other_broker"`
-	// Unreplicated names a partition of this directory that has, or may have, a single replica.
+	// Unreplicated names a partition of this directory whose records the broker may acknowledge alone,
+	// now or after the restart of one other broker.
 	Unreplicated string `json:"unreplicated,omitempty"`
 }
 

@@ -6,7 +6,7 @@ var help = map[string]string{
 	"mount.source":             "The broker's log directory, which becomes the backing directory of the mount.",
 	"mount.mountpoint":         "The path at which the broker sees the directory. If empty: tierfs is mounted over mount.source.",
 	"mount.layout":             "The broker's directory layout: auto, kafka, iggy or generic.",
-	"mount.writes":             "The write mode. writeback: the kernel's write-back cache batches appends. through: each write reaches the backing file before it returns. auto: writeback only if Kafka reports a second replica of every partition.",
+	"mount.writes":             "The write mode. writeback: the kernel's write-back cache batches appends. through: each write reaches the backing file before it returns. auto: writeback only if Kafka reports that every partition has three replicas, or two with min.insync.replicas=2.",
 	"mount.disk_pacing":        "auto: uploads, the backup and other background work yield the disk to the broker, unless the disk is about to fill. off: they never yield, and can stall producers on a busy disk.",
 	"mount.read_ahead":         "The kernel's readahead for sequential reads. It does not apply to Kafka's reads of evicted segments.",
 	"mount.state_dir":          "The parent directory of the chunk cache, unless cache.path is set. If empty: .tierfs in the backing directory.",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/daemon/preflight"
 	"github.com/tierfs/tierfs/internal/daemon/process"
@@ -35,10 +36,15 @@ func (m writeMode) reason() string {
 	if m.guarded == nil {
 		return m.why
 	}
-	if name := m.guarded.Unreplicated(); name != "" {
-		return name + " is not known to have a second replica, so its writes are flushed at once; a new mount would write through"
+
+	partition, isFragile := m.guarded.Guarded()
+	switch {
+	case partition == "":
+		return ""
+	case isFragile:
+		return writebackguard.DescribeFragile(partition) + ", so its writes are flushed at once; a new mount would write through"
 	}
-	return ""
+	return partition + " has no other in-sync replica, so its writes are flushed at once"
 }
 
 // newCluster returns the cluster whose replication decides the write mode, or nil if the settings
@@ -48,11 +54,14 @@ func (d *daemon) newCluster() *writebackguard.Cluster {
 	if c.Mount.Writes != automatic || c.Kafka.BootstrapServers == "" {
 		return nil
 	}
-	return &writebackguard.Cluster{Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Root: d.dir.FD}
+	return &writebackguard.Cluster{
+		Kafka: kafkaclient.ReplicaReader{Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig},
+		Root:  d.dir.FD,
+	}
 }
 
 // replicationObjection returns why the write-back cache could lose acknowledged records, or "" if
-// they all have a second replica.
+// a second broker has them even during the restart of another.
 func (d *daemon) replicationObjection(ctx context.Context) string {
 	broker, err := backing.BrokerOf(d.dir.FD, settings.Layout(d.cfg), d.cfg.Mount.GenericQuietTime.Std())
 	switch {

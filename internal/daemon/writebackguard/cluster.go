@@ -1,9 +1,9 @@
-// Package writebackguard keeps the kernel's write-back cache away from records that have no second
-// replica, because a dead mount loses its dirty pages.
+// Package writebackguard lets the kernel cache a write only while a second broker has it, because a
+// dead mount loses its dirty pages.
 //
-// A new mount calls [Cluster.Objection] to select its write mode. A [Monitor] then saves what Kafka
-// reports for the next mount. In a mount that uses the write-back cache, it also flushes each write to
-// a partition that is not known to have a second replica.
+// A new mount calls [Cluster.Objection] to select its write mode. A [Monitor] then follows what Kafka
+// reports, and saves it for the next mount. In a mount that uses the write-back cache, a [Guard] flushes
+// each write to a partition that is not known to have another in-sync replica.
 package writebackguard
 
 import (
@@ -25,13 +25,10 @@ import (
 // mountTimeout is how long a new mount waits for Kafka.
 const mountTimeout = 2 * time.Second
 
-// Cluster is the connection to the cluster of one log directory.
+// Cluster is the connection to the cluster of one log directory. It is not safe for concurrent use.
 type Cluster struct {
-	Bootstrap     string // kafka.bootstrap_servers
-	CommandConfig string // the path of a client.properties file, or ""
-	Root          int    // the backing directory
-
-	connector kafkaclient.Connector
+	Kafka kafkaclient.ReplicaReader
+	Root  int // the backing directory
 }
 
 // Objection returns why a new mount of a Kafka directory must write through, or "" if it need not.
@@ -50,11 +47,12 @@ func (c *Cluster) Objection(ctx context.Context, broker *layout.Broker) string {
 
 	known := c.saved()
 	r, err := c.request(ctx, live, mountTimeout)
+	c.Kafka.Disconnect()
 	if err == nil {
 		known.OtherBroker = known.OtherBroker || r.hasOtherBroker()
 		known.Unreplicated = ""
 		for _, name := range live {
-			if r.of(name) == unreplicated {
+			if r.of(name) == fragile {
 				known.Unreplicated = nameOf(name)
 			}
 		}
@@ -66,9 +64,14 @@ func (c *Cluster) Objection(ctx context.Context, broker *layout.Broker) string {
 	case !known.OtherBroker:
 		return "the cluster has no other broker"
 	case known.Unreplicated != "":
-		return known.Unreplicated + " is not known to have a second replica"
+		return DescribeFragile(known.Unreplicated)
 	}
 	return ""
+}
+
+// DescribeFragile says why the write-back cache is not safe for a partition, such as "orders-0".
+func DescribeFragile(partition string) string {
+	return partition + " is not known to have three replicas, or two with min.insync.replicas=2"
 }
 
 // livePartition returns the partition in a directory, unless the directory is stray, deleted, or the
@@ -121,7 +124,7 @@ func (c *Cluster) request(ctx context.Context, partitions []layout.Partition, ti
 	}
 	slices.Sort(topics)
 
-	a, err := c.connector.Assignments(ctx, c.Bootstrap, c.CommandConfig, slices.Compact(topics), timeout)
+	a, err := c.Kafka.Read(ctx, slices.Compact(topics), timeout)
 	if err != nil {
 		return report{}, fmt.Errorf("no broker has responded: %w", err)
 	}
@@ -143,20 +146,45 @@ type status int
 const (
 	// unknown means that Kafka has not reported a replica on this broker. Either the broker will set the
 	// directory aside, or the replica is newer than the responding broker's metadata.
-	unknown      status = iota
-	unreplicated        // this is the only replica, or Kafka refuses to tell
+	unknown status = iota
+	// fragile means that the broker acknowledges records alone, now or after one ordinary restart of another
+	// broker. It also applies if Kafka refuses to tell.
+	fragile
+	alone    // no other broker is in sync
+	marginal // one other broker is in sync, and one more event may leave this one alone
 	replicated
 )
 
+// isExposed reports whether a dead mount could lose acknowledged records of the partition.
+func (s status) isExposed() bool { return s < marginal }
+
+// isUnsettled reports whether the partition's status is requested in every poll.
+func (s status) isUnsettled() bool { return s != fragile && s != replicated }
+
 func (r report) of(p layout.Partition) status {
-	replicas := r.Replicas[nameOf(p)]
+	replicas := r.Partitions[nameOf(p)]
+	needsSecond := r.MinInSync[p.Topic] >= 2 // known only for two replicas
+	isInSync := slices.Contains(replicas.InSync, r.node)
+	others := len(replicas.InSync)
+	if isInSync {
+		others--
+	}
+
 	switch {
 	case r.Undescribed[p.Topic]:
-		return unreplicated
-	case !slices.Contains(replicas, r.node):
+		return fragile
+	case !slices.Contains(replicas.All, r.node):
 		return unknown
-	case len(replicas) == 1:
-		return unreplicated
+	case len(replicas.All) == 1:
+		return fragile
+	case len(replicas.All) == 2 && !needsSecond:
+		return fragile
+	case others == 0:
+		return alone
+	case others == 1 && needsSecond && isInSync: // without the other broker, Kafka refuses acks=all
+		return replicated
+	case others == 1:
+		return marginal
 	}
 	return replicated
 }
@@ -164,8 +192,8 @@ func (r report) of(p layout.Partition) status {
 // hasOtherBroker also counts the brokers that are down, but have a replica.
 func (r report) hasOtherBroker() bool {
 	isOther := func(node int32) bool { return node != r.node }
-	for _, replicas := range r.Replicas {
-		if slices.ContainsFunc(replicas, isOther) {
+	for _, replicas := range r.Partitions {
+		if slices.ContainsFunc(replicas.All, isOther) {
 			return true
 		}
 	}

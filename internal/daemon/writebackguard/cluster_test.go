@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafkaclient"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 )
 
@@ -27,7 +28,10 @@ func must(t *testing.T, err error) {
 
 // startKafka returns the address of the only running broker, 0, of the cluster "ours".
 func startKafka(t *testing.T) string {
-	replicas := map[string][]int32{"two": {0, 1}, "one": {0}, "__consumer_offsets": {0}, "moved": {1}}
+	replicas := map[string][]int32{
+		"three": {0, 1, 2}, "two": {0, 1}, "lax": {0, 1}, "secret": {0, 1}, "one": {0}, "__consumer_offsets": {0}, "moved": {1},
+	}
+	minInSync := map[string]string{"two": "2", "lax": "1"}
 	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
 	must(t, err)
 	t.Cleanup(fake.Close)
@@ -51,6 +55,21 @@ func startKafka(t *testing.T) string {
 		}
 		return resp, nil, true
 	})
+
+	fake.ControlKey(kmsg.DescribeConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		fake.KeepControl()
+		resp := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		for _, wanted := range r.(*kmsg.DescribeConfigsRequest).Resources {
+			topic := kmsg.DescribeConfigsResponseResource{ResourceName: wanted.ResourceName}
+			if value, ok := minInSync[wanted.ResourceName]; ok {
+				topic.Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: "min.insync.replicas", Value: &value}}
+			} else {
+				topic.ErrorCode = kerr.TopicAuthorizationFailed.Code
+			}
+			resp.Resources = append(resp.Resources, topic)
+		}
+		return resp, nil, true
+	})
 	return fake.ListenAddrs()[0]
 }
 
@@ -68,7 +87,9 @@ func TestObjection(t *testing.T) {
 		saved                  backing.Replication
 		want                   string
 	}{
-		"replicated":             {up, "ours", "two-0", backing.Replication{}, ""},
+		"replicated":             {up, "ours", "two-0 three-0", backing.Replication{}, ""},
+		"two, one may be alone":  {up, "ours", "two-0 lax-0", safe, "lax-0"},
+		"two, settings denied":   {up, "ours", "two-0 secret-0", safe, "secret-0"},
 		"one server is down":     {down + "," + up, "ours", "two-0", backing.Replication{}, ""},
 		"one server hangs":       {hangs + "," + up, "ours", "two-0", backing.Replication{}, ""},
 		"single broker":          {up, "ours", "", backing.Replication{}, "no other broker"},
@@ -101,7 +122,8 @@ func TestObjection(t *testing.T) {
 			must(t, err)
 
 			began := time.Now()
-			got := (&Cluster{Bootstrap: c.servers, Root: int(root.Fd())}).Objection(t.Context(), broker)
+			cluster := &Cluster{Kafka: kafkaclient.ReplicaReader{Bootstrap: c.servers}, Root: int(root.Fd())}
+			got := cluster.Objection(t.Context(), broker)
 			if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
@@ -109,5 +131,33 @@ func TestObjection(t *testing.T) {
 				t.Errorf("the mount waited for %v", took)
 			}
 		})
+	}
+}
+
+func TestStatus(t *testing.T) {
+	for name, c := range map[string]struct {
+		all, inSync []int32
+		minInSync   int
+		want        status
+	}{
+		"healthy":                            {[]int32{0, 1, 2}, []int32{0, 1, 2}, 0, replicated},
+		"catching up":                        {[]int32{0, 1, 2}, []int32{1, 2}, 0, replicated},
+		"one broker is down":                 {[]int32{0, 1, 2}, []int32{0, 1}, 0, marginal},
+		"two brokers are down":               {[]int32{0, 1, 2}, []int32{0}, 0, alone},
+		"offline":                            {[]int32{0, 1, 2}, nil, 0, alone},
+		"two replicas":                       {[]int32{0, 1}, []int32{0, 1}, 1, fragile},
+		"two required replicas":              {[]int32{0, 1}, []int32{0, 1}, 2, replicated},
+		"one of two required replicas":       {[]int32{0, 1}, []int32{0}, 2, alone},
+		"source of a single replica's move":  {[]int32{1, 0}, []int32{0}, 2, alone},
+		"target of a single replica's move":  {[]int32{0, 1}, []int32{1}, 2, marginal},
+		"a single replica that becomes more": {[]int32{0, 1, 2}, []int32{0}, 0, alone},
+	} {
+		r := report{Assignments: kafkaclient.Assignments{
+			Partitions: map[string]kafkaclient.Replicas{"t-0": {All: c.all, InSync: c.inSync}},
+			MinInSync:  map[string]int{"t": c.minInSync},
+		}}
+		if got := r.of(layout.Partition{Topic: "t", Number: "0"}); got != c.want {
+			t.Errorf("%s: the status is %d, want %d", name, got, c.want)
+		}
 	}
 }

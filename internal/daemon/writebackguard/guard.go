@@ -35,9 +35,11 @@ type announcement struct {
 	due   time.Time // of the next flush
 }
 
-// NewGuard returns a guard that flushes a file of the mount with writeBack. The caller must call Run.
+// NewGuard returns a guard that flushes a file of the mount with writeBack. The monitor must not be
+// running yet. The caller must call Run.
 func NewGuard(m *Monitor, writeBack func(ctx context.Context, path string, inode uint64) error) *Guard {
-	return &Guard{monitor: m, writeBack: writeBack, wake: make(chan struct{}, 1), written: map[*volume.File]announcement{}}
+	m.guard = &Guard{monitor: m, writeBack: writeBack, wake: make(chan struct{}, 1), written: map[*volume.File]announcement{}}
+	return m.guard
 }
 
 // Covers implements [fs.Guard].
@@ -49,11 +51,29 @@ func (g *Guard) Covers(f *volume.File) bool {
 // Writing implements [fs.Guard].
 func (g *Guard) Writing(f *volume.File, inode uint64) {
 	now := time.Now()
-	next := announcement{inode: inode, at: now, due: now.Add(firstFlush)}
+	g.schedule(f, announcement{inode: inode, at: now, due: now.Add(firstFlush)})
+}
 
+// protect makes the kernel announce the next write to a partition, and flushes the earlier ones. Kafka
+// syncs a segment when it rolls it, so only the active one matters.
+func (g *Guard) protect(p *volume.Partition) {
+	active, inode, err := p.InvalidateActive()
+	if err != nil {
+		g.monitor.log.Debug("cannot flush a partition that may have no other in-sync replica", "err", err)
+	}
+	if active != nil {
+		g.schedule(active, announcement{inode: inode, due: time.Now()}) // without a time, the flush is not repeated
+	}
+}
+
+func (g *Guard) schedule(f *volume.File, next announcement) {
 	g.mu.Lock()
-	if previous, ok := g.written[f]; ok && previous.due.Before(next.due) { // a busy writer must not postpone its flush
+	previous, isScheduled := g.written[f]
+	if isScheduled && previous.due.Before(next.due) { // a busy writer must not postpone its flush
 		next.due = previous.due
+	}
+	if previous.at.After(next.at) {
+		next.at = previous.at
 	}
 	g.written[f] = next
 	g.mu.Unlock()
@@ -95,7 +115,7 @@ func (g *Guard) takeDue(now time.Time) (due map[*volume.File]uint64, next time.T
 	for f, a := range g.written {
 		if !a.due.After(now) {
 			due[f] = a.inode
-			a.due = now.Add(firstFlush + 3*now.Sub(a.at))
+			a.due = now.Add(firstFlush + 3*min(now.Sub(a.at), lastFlush))
 			g.written[f] = a
 		}
 		if next.IsZero() || a.due.Before(next) {
@@ -117,6 +137,6 @@ func (g *Guard) flush(ctx context.Context, f *volume.File, inode uint64) {
 	}
 
 	if err := g.writeBack(ctx, path.Join(p.Path(), name), inode); err != nil {
-		g.monitor.log.Debug("cannot flush a segment that may have no second replica", "err", err)
+		g.monitor.log.Debug("cannot flush a segment that may have no other in-sync replica", "err", err)
 	}
 }
