@@ -26,7 +26,10 @@ func TestSharingBrokers(t *testing.T) {
 	store, orders := rig.FS(t.TempDir()), filepath.Join(t.TempDir(), "orders")
 	store.Env = append(store.Env, "TIERFS_CRASHPOINTS="+orders)
 	deaf := fixture.BinaryOf(t, binaries.Release) // ignores the crash instructions, which are meant for one node
-	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: fixture.ClusterSettings, Broker: fixture.ClusterBroker})
+	c := fixture.NewCluster(t, 3, rig.Options{
+		Store: store, Settings: fixture.ClusterSettings, Broker: fixture.ClusterBroker,
+		ClusterID: "q1Sh-9_ISia_zwGINzRvyQ==", // Kafka accepts it, but it is no valid name of a group
+	})
 	first, dying, down := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	for _, f := range c.Nodes { // other tests cover this with the race detector
 		f.Daemon.SetBinary(deaf)

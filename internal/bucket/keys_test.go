@@ -50,3 +50,20 @@ func TestSuffixes(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupOf(t *testing.T) {
+	for _, id := range []string{"", "q1Sh-9_ISia_zwGINzRvyQ", "-1Sh-9_ISia_zwGINzRvyQ"} {
+		if group := GroupOf(id); group != id {
+			t.Errorf("the cluster %q has the group %q, but earlier versions use its id", id, group)
+		}
+	}
+
+	seen := map[string]bool{}
+	for _, id := range []string{"q1Sh-9_ISia_zwGINzRvyQ==", "a/b", "a+b", "a b", "..", "é", strings.Repeat("a", 64)} {
+		group := GroupOf(id)
+		if !ValidGroup(group) || seen[group] {
+			t.Errorf("the cluster %q has the invalid or repeated group %q", id, group)
+		}
+		seen[group] = true
+	}
+}

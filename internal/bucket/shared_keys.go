@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -23,6 +25,15 @@ const (
 	badSuffix     = ".bad"
 	ClaimPrefix   = "claim."
 )
+
+// GroupOf returns the name of a cluster's default sharing group, or "" if the id is empty. Kafka accepts
+// any text as an id, so an id that cannot be part of a key is hashed.
+func GroupOf(cluster string) string {
+	if cluster == "" || ValidGroup(cluster) {
+		return cluster
+	}
+	return fmt.Sprintf("id-%x", xxh3.HashString128(cluster).Bytes())
+}
 
 // GroupDir returns the key directory of a sharing group, without a trailing slash. prefix is the
 // share prefix, and may be empty.

@@ -212,8 +212,8 @@ func sharedPath(root string) string {
 
 // groupsOf returns the groups in which a cluster may have shared objects that no manifest names.
 func (c *Catalog) groupsOf(cluster string) []string {
-	if slices.Contains(c.groups, cluster) {
-		return []string{cluster}
+	if group := bucket.GroupOf(cluster); slices.Contains(c.groups, group) {
+		return []string{group}
 	}
 	return c.groups
 }

@@ -1,7 +1,6 @@
 package keystore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -87,7 +86,7 @@ func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, 
 
 	// A manifest from before the directory was formatted has no cluster id, and so does not count as an upload.
 	own, err := bucket.ReadManifest[bucket.VolumeManifest](ctx, bucket.Plain(r.bucket.store), objstore.Info{Key: bucket.VolumeManifestKey(r.prefix, name)})
-	if err == nil && own.Volume == id && bytes.Contains(own.Files[bucket.MetaFile], []byte(cluster)) {
+	if err == nil && own.Volume == id && kafka.ParseMeta(own.Files[bucket.MetaFile])["cluster.id"] == cluster {
 		return verdict, nil
 	}
 	if objstore.IsOutage(err) || errors.Is(err, objstore.ErrAuth) { // credentials that do not work yet prove nothing

@@ -82,7 +82,7 @@ func optionsOf(c *config.Config) Options {
 			if group := settings.Sharing(c).Group; group != membership.ByCluster {
 				return group
 			}
-			return cluster
+			return bucket.GroupOf(cluster)
 		},
 		Reserve:   daemon.DirtyReserve,
 		CacheSize: int64(c.Cache.Size), CacheSizePercent: c.Cache.SizePercent,

@@ -146,7 +146,8 @@ func sharedDir(c *config.Config, broker *layout.Broker, root int) string {
 		if broker == nil {
 			return ""
 		}
-		group = broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(root, name) })
+		cluster := broker.Cluster(func(name string) ([]byte, error) { return disk.ReadSmallFile(root, name) })
+		group = bucket.GroupOf(cluster)
 	}
 	if group == "" {
 		return ""

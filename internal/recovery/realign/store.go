@@ -121,7 +121,7 @@ func (v *view) seedableLog(ctx context.Context, c *catalog.Catalog, p *partition
 		return nil, err
 	}
 	q := catalog.SeedQuery{
-		Name: p.name(), TopicID: p.topicID, Cluster: v.cluster, Group: v.cluster, Leader: fmt.Sprint(p.leader),
+		Name: p.name(), TopicID: p.topicID, Cluster: v.cluster, Group: bucket.GroupOf(v.cluster), Leader: fmt.Sprint(p.leader),
 	}
 	if m != nil && m.Registry[m.Incarnation].Shared != "" {
 		q.Group = path.Base(bucket.SharedDirOf(m.Registry[m.Incarnation].Shared))

@@ -107,7 +107,7 @@ func (b *Bucket) knownGroups(listed digests, before *snapshot) []string {
 		return []string{}
 	}
 	// A cluster with a group of its own name uses no other.
-	if groups := before.catalog.Groups(); slices.Contains(groups, b.opt.Cluster) {
+	if groups := before.catalog.Groups(); slices.Contains(groups, bucket.GroupOf(b.opt.Cluster)) {
 		return groups
 	}
 	return nil

@@ -39,9 +39,5 @@ func (m *Member) GroupName() string {
 	if broker == nil || broker.Kind() != layout.Kafka || (!s.Asked && !m.opt.Owner.SharesByDefault()) {
 		return ""
 	}
-	cluster := m.opt.Cluster()
-	if !bucket.ValidGroup(cluster) {
-		return ""
-	}
-	return cluster
+	return bucket.GroupOf(m.opt.Cluster())
 }
