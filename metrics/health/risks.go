@@ -21,13 +21,12 @@ type Risks struct {
 	byCode map[string]status.Risk
 }
 
-// Report adds a risk, or replaces the one with the same code. It sets Loss from the code's severity
+// Report adds a risk, or replaces the one with the same code. It sets Loss from the code,
 // and Since from the first report, and returns whether the risk is new.
 func (r *Risks) Report(risk status.Risk) (isNew bool) {
 	risk.Topics = slices.Sorted(slices.Values(risk.Topics))
-	risk.Loss = slices.ContainsFunc(rules, func(k rule) bool {
-		return k.code == risk.Code && k.severity == status.SeverityError
-	})
+	risk.Loss = risk.Code == "identity-lost" || risk.Code == "lifecycle-loss"
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before, known := r.byCode[risk.Code]
@@ -85,8 +84,7 @@ func (r *Risks) Of(topic string, accepted []string) (loss, suspect bool) {
 	return loss, suspect
 }
 
-// riskRule returns the rule that reports the risk with a code. An error is a known loss, and a
-// warning is a doubt.
+// riskRule returns the rule that reports the risk with a code.
 func riskRule(code string, severity status.Severity) rule {
 	return rule{code, severity, func(m mount) finding {
 		i := slices.IndexFunc(m.Risks, func(r status.Risk) bool { return r.Code == code && !r.Accepted })
