@@ -161,7 +161,7 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 	}
 	partition, err := c.registration(rec.Incarnation)
 	if err != nil || lacksShared(partition, rec) {
-		l.foundf(UnknownPartition, at, "restore that entry from a backup", "refers to incarnation %s, whose entry in .tierfs/partitions is missing or incomplete", rec.Incarnation)
+		l.foundf(UnknownPartition, at, unknownPartitionRemedy, "refers to incarnation %s, whose entry in .tierfs/partitions is missing or incomplete", rec.Incarnation)
 		return
 	}
 	if !remote && l.files[base+bucket.LogSuffix] {

@@ -83,7 +83,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	BadUploaded:      {"are damaged markers of local segments", "check the disk for errors, and delete the markers: tierfs uploads the segments again"},
 	NewerMarker:      {"are markers from a newer version of tierfs", "use that version of tierfs"},
 	WrongMarker:      {"are the markers of other segments", "files may have been renamed while the directory was unmounted; restore them from a backup"},
-	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", ".tierfs may be older than the segments; restore its newest copy"},
+	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", unknownPartitionRemedy},
 	SizeMismatch:     {"record a different size than their local segments have", "a program or a crash may have changed the segments; " + damageRemedy},
 
 	MissingIndex: {"have no index file", "files may have been deleted, or the broker was started while the directory was unmounted. " +
@@ -204,3 +204,7 @@ func (g *groups) whyMissing(all bool) string {
 	return "a user or a cleanup job may have deleted the objects; restore " +
 		"them from the bucket's earlier versions, if versioning is enabled"
 }
+
+// unknownPartitionRemedy must not suggest a copy of another volume's entry, because that volume deletes the objects.
+const unknownPartitionRemedy = "if the directory was moved here from another log directory, move it back, and let Kafka move it; " +
+	"otherwise restore the newest copy of this volume's .tierfs"

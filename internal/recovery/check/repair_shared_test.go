@@ -88,6 +88,43 @@ func TestRepairShared(t *testing.T) {
 	}
 }
 
+// The markers of a directory from another volume get references of this one, also after an interruption.
+func TestRepairMovedDirectory(t *testing.T) {
+	for _, interrupted := range []string{"", "moved:adopt:done", "moved:marker:done", "registry"} {
+		t.Run(interrupted, func(t *testing.T) {
+			d, reg := newShared(t)
+			d.do(os.Remove(filepath.Join(d.path, ".tierfs/partitions", d.inc.String())))
+			for _, rec := range d.markers {
+				d.putBytes(bucket.Stem(reg.Stem(rec)).Ref(rec.RefID), []byte(`{"volume":"p/first"}`))
+			}
+
+			errCrash := errors.New("crash")
+			crash := func(step string) error { return map[string]error{interrupted: errCrash}[step] }
+			if _, _, _, err := d.repair(crash); errors.Is(err, errCrash) != (interrupted != "") {
+				t.Fatalf("the first repair returned %v", err)
+			}
+			if result, found, _, err := d.repair(nil); err != nil || result.Findings > 0 {
+				t.Fatalf("found %q, %v", found, err)
+			}
+
+			for _, rec := range d.markers { // the first volume releases its references
+				stem := bucket.Stem(reg.Stem(rec))
+				d.delete(stem.Ref(rec.RefID))
+
+				page, err := d.store.List(t.Context(), string(stem), "", objstore.ListOptions{})
+				d.do(err)
+				refs := slices.DeleteFunc(page.Objects, func(o objstore.Info) bool { return !strings.HasSuffix(o.Key, refSuffix) })
+				if len(refs) != 2 {
+					t.Errorf("want the references of this volume and of another replica, but got %+v", refs)
+				}
+			}
+			if found, err := d.check(); err != nil || len(found) > 0 {
+				t.Errorf("left: %q, %v", found, err)
+			}
+		})
+	}
+}
+
 // Two references of the volume to one object, as after a restore, do not make the object of a
 // damaged marker ambiguous.
 func TestRepairWithTwoReferences(t *testing.T) {

@@ -51,6 +51,13 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 		if r.Rules != nil {
 			reg.Layout = r.Rules.Kind()
 		}
+
+		if at != "" && reg.Shared != "" {
+			if all, err := r.takeReferences(at, inc, reg, dirs); !all || err != nil {
+				return false, err
+			}
+		}
+
 		err = r.step("registry", func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) })
 		if err != nil {
 			return false, err
