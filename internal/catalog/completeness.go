@@ -103,7 +103,17 @@ func (k *Completeness) AnnouncedLoss() time.Duration {
 // Lacks says which of the requested records a log may lack at its ends, or returns "". The log's findings have the
 // gaps in between. The caller does not ask if the log has a record at or after the requested time.
 func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
-	if k.Newest == nil || t.Clone != nil {
+	if t.Clone != nil {
+		return ""
+	}
+
+	// No loss is announced for a deleted topic, because its brokers were running.
+	if end := max(l.Start, l.End()); !t.Deleted.IsZero() && end < l.Watermark {
+		return fmt.Sprintf("the store ends at offset %d, but the log had reached %d when the topic was deleted; "+
+			"the mounts upload the rest within a minute of the deletion, or never", end, l.Watermark)
+	}
+
+	if k.Newest == nil {
 		return ""
 	}
 	if k.until.IsZero() {

@@ -45,14 +45,16 @@ func (d *daemon) newBackup() *backup.Backup {
 		return d.background.Throttle(ctx, flow.Count(body, &d.backupSent, 1))
 	}
 	var points *backup.Points
+	var deletions *backup.Deletions
 	if d.kafka != nil && c.Backup.Enabled {
 		points = &backup.Points{Newest: d.kafka.NewestPoint, Checkpointed: volume.Checkpointed}
+		deletions = &backup.Deletions{Logs: volume.RemovedLogs, C: d.volume.ReplicaRemoved(), Confirm: d.kafka.ConfirmDeleted}
 	}
 	return backup.New(backup.Options{
 		Volume: volume, Store: d.conn.Uploads.WithStore(store), Points: points, Clock: d.clock, Backlog: &backing.BacklogFile{State: d.volume.Disk.State},
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 		Grace: grace, History: history, Unsaved: d.volume.Removals.Recent.Unsaved(),
-		Concurrency: d.background.Concurrency,
+		Deletions: deletions, Concurrency: d.background.Concurrency,
 	})
 }
 

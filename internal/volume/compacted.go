@@ -118,6 +118,17 @@ func (p *Partition) Compacted() bool {
 	return p.isCompacted()
 }
 
+// CleanedBelow returns an offset from which on the log cleaner has not changed the log. Unlike the cleaner's
+// checkpoint, it outlasts the removal of the replica.
+func (p *Partition) CleanedBelow() uint64 {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	if p.cleaner.below == 0 && p.state.Never == layout.Compaction {
+		return p.segments.activeStart()
+	}
+	return p.cleaner.below
+}
+
 // isCompacted is Compacted for callers that hold Table.mu.
 func (p *Partition) isCompacted() bool { return p.cleaner.uploaded || p.state.Compacted }
 

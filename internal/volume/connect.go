@@ -121,7 +121,7 @@ func (v *Volume) createHistoryParts() {
 	}
 	v.deletedTopics = &deletedTopics{
 		table: v.Table, damage: v.Damage, manifests: v.manifests, disk: v.Disk, owner: v.Owner,
-		deleted: v.Deleted, store: v.opt.Store, log: v.log, compared: map[string]bool{},
+		deleted: v.Deleted, store: v.opt.Store, log: v.log, compared: map[string]bool{}, removed: make(chan struct{}, 1),
 	}
 	v.Sweeper = &Sweeper{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, repairer: v.Repairer,

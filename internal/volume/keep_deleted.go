@@ -30,6 +30,8 @@ type deletedTopics struct {
 	store     *bucket.Bucket
 	log       *slog.Logger
 
+	removed chan struct{} // capacity 1; see [Volume.ReplicaRemoved]
+
 	manual sync.Mutex // held by keepManual; taken before the locks of files
 	// compared has the logs that a failed [Volume.Resume] need not compare again. Only Resume uses it.
 	compared map[string]bool
@@ -52,6 +54,7 @@ func (dt *deletedTopics) renameKeeping(dir linux.Handle, to string, rename func(
 	cause := history.ByOperator
 	if byBroker {
 		cause = history.BrokerRemovedReplica
+		defer dt.noteRemoved()
 	}
 
 	defer dt.deleted.RetainAll()()
@@ -60,6 +63,38 @@ func (dt *deletedTopics) renameKeeping(dir linux.Handle, to string, rename func(
 		return rename()
 	}
 	return dt.deleted.Keep(loss, rename)
+}
+
+func (dt *deletedTopics) noteRemoved() {
+	select {
+	case dt.removed <- struct{}{}:
+	default:
+	}
+}
+
+// ReplicaRemoved receives when [Volume.RemovedReplicas] is about to get a partition.
+func (v *Volume) ReplicaRemoved() <-chan struct{} { return v.deletedTopics.removed }
+
+// RemovedReplicas returns the directories that Kafka has renamed in order to delete them, and that have
+// a final manifest. The values are their former paths, because Kafka truncates a long name in the new one.
+func (v *Volume) RemovedReplicas() map[*Partition]string {
+	broker := v.Table.Broker()
+	if broker == nil || v.Scanner.Remaining() > 0 {
+		return nil
+	}
+
+	removed := map[*Partition]string{}
+	former := v.Deleted.RemovedByBroker()
+	for _, p := range v.Table.Partitions() {
+		name, reason := broker.Classify(p.Path())
+		if reason != layout.Deleted {
+			continue
+		}
+		if path := former[history.Replica{TopicID: p.TopicID(), Number: name.Number}]; path != "" {
+			removed[p] = path
+		}
+	}
+	return removed
 }
 
 // keeps reports whether a partition needs a final manifest if it is removed now.

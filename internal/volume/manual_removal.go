@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
@@ -48,11 +49,46 @@ func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 
 	if isSegment {
 		ns.removals.noteManual(p, d, start)
+		p.noteNameless(start)
 	}
 	ns.deletedTopics.keepManual(p)
 	if describesLog(name) {
 		p.files.NoteRemoval(name)
 	}
+}
+
+// noteNameless is called before a segment loses its name.
+func (p *Partition) noteNameless(start uint64) {
+	p.table.mu.RLock()
+	var e segmentEntry
+	if i, ok := p.segments.find(start); ok {
+		e = p.segments.entries[i]
+	}
+	p.table.mu.RUnlock()
+	if e.file == nil || !e.file.Writable() || e.file.State() != Local {
+		return
+	}
+
+	p.table.mu.Lock()
+	defer p.table.mu.Unlock()
+	p.nameless = slices.DeleteFunc(p.nameless, func(other segmentEntry) bool { return other.start == start || !other.file.Writable() })
+	p.nameless = append(p.nameless, e)
+}
+
+// Nameless returns the segments without an upload that an operator has removed, and that the broker still has
+// open. The broker serves their records, and appends to the last one, until it restarts. Only File and Start are
+// valid. A takeover forgets them.
+func (p *Partition) Nameless() (segments []Segment) {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	for _, e := range p.nameless {
+		i, hasName := p.segments.find(e.start)
+		isBack := hasName && p.segments.entries[i].file == e.file
+		if e.file.Writable() && !isBack {
+			segments = append(segments, Segment{File: e.file, Start: e.start})
+		}
+	}
+	return segments
 }
 
 // noteManual durably adds a segment to the history before it is removed.

@@ -44,7 +44,8 @@ type Partition struct {
 	holes           map[uint64]hole     // by base offset
 	holeMarkers     map[uint64]struct{} // the holes whose marker the scan has kept
 	removed         removedSegments
-	removedAt       time.Time // of the last manual removal that this process has seen
+	removedAt       time.Time      // of the last manual removal that this process has seen
+	nameless        []segmentEntry // see [Partition.Nameless]
 	cleaner         cleanerState
 }
 

@@ -10,8 +10,9 @@
 // After that it merges small pieces into a further pack, which the next round's index refers to.
 //
 // The store never has an index that refers to a missing pack: a pack is stored before the first
-// index that has it, and deleted a grace period after an index without it was stored. The backup
-// keeps no state on the local disk other than a flag and its age, and resumes from the stored index.
+// index that has it, and deleted a grace period after an index without it was stored. Only a full
+// store is an exception; see [round.freeSpace]. The backup keeps no state on the local disk other than a
+// flag and its age, and resumes from the stored index.
 package backup
 
 import (
@@ -43,6 +44,8 @@ type Options struct {
 	Unsaved <-chan struct{}
 	// Points is nil without a connection to Kafka. The rounds are then simply an interval apart.
 	Points *Points
+	// Deletions is nil without a connection to Kafka. A deleted topic then gets no last round.
+	Deletions *Deletions
 	// Backlog keeps the age across restarts. It may be nil.
 	Backlog *backing.BacklogFile
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
@@ -80,6 +83,8 @@ type Backup struct {
 	mergeBudget int64  // bytes that the merges of one round may upload
 	rates       rates  // see sizing.go
 	flagged     bool   // Volume.SetHasTails(true) has succeeded
+
+	lastRounds *lastRounds
 
 	gone    map[replicaKey]bool // the logs whose directories the latest round has missed
 	damaged []string            // the partitions that [round.reportDamage] has reported
@@ -124,6 +129,7 @@ func New(o Options) *Backup {
 	o.MinRound = cmp.Or(o.MinRound, 1<<30)
 	o.MinSavings = cmp.Or(o.MinSavings, DefaultMinSavings)
 	b := &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}, listed: o.Now()}}
+	b.lastRounds = newLastRounds()
 	if o.Backlog != nil && !o.Disabled {
 		b.progress.inherited = o.Backlog.Read()
 	}
@@ -147,7 +153,10 @@ func (b *Backup) Status() Status {
 
 // Round runs one round. It may leave a part of a large backlog to the next one. An error
 // that concerns one partition does not stop the backup of the others.
-func (b *Backup) Round(ctx context.Context) error { return b.run(ctx, &round{merge: true}) }
+func (b *Backup) Round(ctx context.Context) error {
+	b.findDeletions(ctx)
+	return b.run(ctx, &round{merge: true})
+}
 
 // Finish runs the last rounds after the unmount. It uploads all missing records, whichever replica
 // is responsible for them, and tells the other replicas not to wait for this one.
@@ -174,6 +183,9 @@ func (b *Backup) Run(ctx context.Context) {
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() { b.watch(ctx) })
+	if b.opt.Deletions != nil {
+		watching.Go(func() { b.watchDeletions(ctx) })
+	}
 	var merged, began time.Time
 	due := time.Now().Add(min(time.Second, b.opt.Interval)) // the mount claims the volume meanwhile
 	for regular := false; ; {
@@ -194,6 +206,8 @@ func (b *Backup) Run(ctx context.Context) {
 			due, regular = time.Now().Add(min(retryDelay, b.opt.Interval)), false
 		case r.stored && r.backlog:
 			due, regular = time.Now(), false
+		case len(b.lastRounds.list()) > 0 && time.Until(r.due) > retryDelay: // the broker soon deletes their files
+			due, regular = time.Now().Add(retryDelay), false
 		default:
 			due, regular = r.due, true
 		}
@@ -203,9 +217,11 @@ func (b *Backup) Run(ctx context.Context) {
 	}
 }
 
+func (b *Backup) watchInterval() time.Duration { return min(b.opt.Interval/4, 15*time.Second) }
+
 // watch notes the high watermarks between rounds, and while a round waits for the store.
 func (b *Backup) watch(ctx context.Context) {
-	tick := time.NewTicker(min(b.opt.Interval/4, 15*time.Second))
+	tick := time.NewTicker(b.watchInterval())
 	defer tick.Stop()
 	for {
 		select {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket"
@@ -115,6 +117,44 @@ func (r *round) deleteUnused(ctx context.Context) error {
 		}
 	}
 	return r.deletePacks(ctx, due)
+}
+
+// freeSpace deletes the packs that a full store need not keep. Such a store refuses the index that would release
+// them, so the backup's own state decides, without a grace period. The index follows at once, before other uploads
+// take the space.
+func (r *round) freeSpace(ctx context.Context) error {
+	s := r.state
+	needed := map[tail.PackID]bool{}
+	current := map[replicaKey]spans{}
+	for _, rep := range s.entries() {
+		current[rep.key()] = slices.Concat(current[rep.key()], spansOf(rep.Pieces)).joined()
+		for _, p := range rep.Pieces {
+			needed[p.Pack] = true
+		}
+	}
+
+	// A merge may have moved a piece to a pack that no reader can find yet.
+	if s.stored != nil {
+		for _, entry := range s.stored.Entries() {
+			for _, p := range entry.Pieces {
+				offsets := span{p.From, p.Next}
+				isDropped := slices.Equal(current[replicaKey{entry.Name, entry.TopicID}].gaps(offsets), spans{offsets})
+				needed[p.Pack] = needed[p.Pack] || !isDropped
+			}
+		}
+	}
+
+	unneeded := slices.DeleteFunc(slices.Sorted(maps.Keys(s.packs)), func(id tail.PackID) bool { return needed[id] })
+	if len(unneeded) == 0 {
+		return nil
+	}
+	for _, rep := range s.entries() {
+		rep.dropReplaced(func(p tail.Piece) bool { return !needed[p.Pack] })
+	}
+	if err := r.deletePacks(ctx, unneeded); err != nil {
+		return err
+	}
+	return r.writeIndex(ctx, tail.Running)
 }
 
 // hasExpired reports whether a pack has been unused for the grace period.

@@ -67,7 +67,7 @@ func (r *replica) mayFetchAgain(l *Log, from uint64) bool {
 func (r *round) reportLostRecords(ctx context.Context, logs []Log) error {
 	var overwritten []*Log
 	for i, l := range logs {
-		rep := r.state.replicas[replicaKey{l.Name, l.TopicID}]
+		rep := r.state.replicas[l.key()]
 		if rep != nil && l.Err == nil && !l.RemovedManually && rep.isOverwritten(&l) {
 			overwritten = append(overwritten, &logs[i])
 		}

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/upload/backup"
 	"github.com/tierfs/tierfs/upload/backup/backuptest"
 )
@@ -322,6 +324,40 @@ func TestKeptPiecesLeaveSparsePacks(t *testing.T) {
 	for _, key := range w.store.Keys() {
 		if data, _ := w.store.Bytes(key); bytes.Contains(data, []byte("erase")) {
 			t.Errorf("%s still has the other topic's records", key)
+		}
+	}
+}
+
+// A full store refuses the index that would release the packs of a history that has ended.
+func TestFullStoreIsFreed(t *testing.T) {
+	w := newWorld(t, 1)
+	k := w.keeper(w.nodes[0])
+	k.other(1)
+	w.rounds(1)
+	w.run(2)
+	k.retention()
+	w.rounds(1)
+
+	quota := len(w.packs())
+	w.store.SetHook(func(_ context.Context, op, _ string) error {
+		if op == "put" && len(w.packs()) >= quota {
+			return objstore.ErrFull
+		}
+		return nil
+	})
+	w.commit(10)
+	if err := k.Round(t.Context()); !errors.Is(err, objstore.ErrFull) || len(w.packs()) != quota {
+		t.Fatalf("within the history, the round has left %d of %d packs, and returned %v", len(w.packs()), quota, err)
+	}
+
+	k.period = 0
+	if err := k.Round(t.Context()); !errors.Is(err, objstore.ErrFull) {
+		t.Fatalf("the round returned %v", err)
+	}
+	w.rounds(1)
+	for _, entry := range w.index(k.node).Entries() {
+		if batches := w.batches(k.node, entry); len(batches) != 1 {
+			t.Errorf("the store has %d batches of %s, want 1", len(batches), entry.Name)
 		}
 	}
 }

@@ -102,26 +102,14 @@ var (
 	errQueued    = errors.New("the segment is left to its upload")
 )
 
-// read adds the batches with the wanted offsets to the packer, until it is full. After an error it
-// still returns the pieces that are valid.
-func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, err error) {
-	s.rep = rep
+// read is readLog for a log that the broker may change meanwhile.
+func (p *packer) read(ctx context.Context, rep *replica, want span) (stretch, error) {
 	l := rep.log
-	firstSegment := max(l.segmentOf(want.from), 0)
-	for i := firstSegment; i < len(l.Segments) && l.Segments[i].Base < want.next && err == nil && !p.full(); i++ {
-		if n := len(s.pieces); n > 0 {
-			want.from = s.pieces[n-1].Next
-		}
-		if err = p.readSegment(ctx, &s, i, want); err != nil {
-			err = fmt.Errorf("segment %d: %w", l.Segments[i].Base, err)
-		}
-	}
-	if errors.Is(err, errBeyondEnd) { // the checkpoint is outdated, so these batches may be uncommitted
-		return stretch{}, err
-	}
+	s, err := p.readLog(ctx, rep, l, want)
 	if len(s.pieces) == 0 {
 		return s, err
 	}
+
 	switch now, failed := p.opt.Volume.Lineage(l.Name); {
 	case failed != nil:
 		return stretch{}, failed
@@ -131,9 +119,27 @@ func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, 
 	return s, err
 }
 
+// readLog adds the batches with the wanted offsets to the packer, until it is full. After an error it
+// still returns the pieces that are valid.
+func (p *packer) readLog(ctx context.Context, rep *replica, l *Log, want span) (s stretch, err error) {
+	s.rep = rep
+	firstSegment := max(l.segmentOf(want.from), 0)
+	for i := firstSegment; i < len(l.Segments) && l.Segments[i].Base < want.next && err == nil && !p.full(); i++ {
+		if n := len(s.pieces); n > 0 {
+			want.from = s.pieces[n-1].Next
+		}
+		if err = p.readSegment(ctx, &s, l, i, want); err != nil {
+			err = fmt.Errorf("segment %d: %w", l.Segments[i].Base, err)
+		}
+	}
+	if errors.Is(err, errBeyondEnd) { // the checkpoint is outdated, so these batches may be uncommitted
+		return stretch{}, err
+	}
+	return s, err
+}
+
 // readSegment adds the wanted batches of segment i to a stretch.
-func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) error {
-	l := s.rep.log
+func (p *packer) readSegment(ctx context.Context, s *stretch, l *Log, i int, want span) error {
 	wantsAll := want.from <= max(l.Segments[i].Base, l.Start)
 	if queued := l.Segments[i].Queued; wantsAll && queued != nil && queued() {
 		return errQueued
@@ -145,7 +151,7 @@ func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) 
 	}
 	r := &segmentReader{
 		batchReader: batchReader{file: file, buf: p.buf}, packer: p, stretch: s,
-		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments),
+		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments), compacted: l.Compacted,
 		want: span{want.from, min(want.next, l.segmentEnd(i))}, piece: tail.Piece{From: want.from},
 	}
 	r.seek(r.base, want.from, s.rep.last)
@@ -165,8 +171,9 @@ type segmentReader struct {
 	packer  *packer
 	stretch *stretch
 	base    uint64
-	sealed  bool
 	want    span
+
+	sealed, compacted bool
 
 	piece tail.Piece // the one that is being written
 	start int64      // its position in the segment
@@ -202,7 +209,7 @@ func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err err
 // can skip offsets too, for example after a restore with a gap. The next piece then begins with them,
 // so that the last offset of a piece is always that of a record.
 func (r *segmentReader) endSealed() (complete bool, err error) {
-	if r.stretch.rep.log.Compacted {
+	if r.compacted {
 		return true, nil
 	}
 	if r.file.Near(r.want.next) >= r.position { // the file is empty, or its index has later batches

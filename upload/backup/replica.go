@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
 
 // replicaKey identifies a partition within a cluster.
@@ -24,6 +25,7 @@ type replica struct {
 	refill       bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange   span   // missing offsets for which the log has no batch
 	loadedEnd    uint64 // the end of the pieces that an earlier process has stored
+	storedBelow  uint64 // the store has had all offsets below, in the uploads of any replica
 	expiredBelow uint64 // the history of the offsets below has ended
 	// durable is set if neither a crash nor a truncation can have taken that batch from the log.
 	durable bool
@@ -47,6 +49,10 @@ type cursor struct {
 }
 
 func (r *replica) key() replicaKey { return replicaKey{r.Name, r.TopicID} }
+
+func (l *Log) key() replicaKey { return replicaKey{l.Name, l.TopicID} }
+
+func (l *Log) topic() string { return catalog.TopicOf(l.Name) }
 
 // follow adopts a snapshot of the log. It drops the pieces that are no longer on the log's lineage,
 // and those that are deleted or in verified uploads. It returns the latter.

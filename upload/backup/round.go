@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket/tail"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/metrics/alert"
 )
 
@@ -89,6 +90,9 @@ func (r *round) run(ctx context.Context) error {
 	r.expireRemoved()
 	listing := r.listPacks(ctx)
 	if err := r.upload(ctx); err != nil {
+		if errors.Is(err, objstore.ErrFull) {
+			return errors.Join(err, r.freeSpace(ctx))
+		}
 		return err
 	}
 	if r.last {
@@ -109,7 +113,7 @@ func (r *round) readClocks() {
 // round no longer has such a log, or else the directory was lost in another way.
 func (r *round) fail(l *Log, err error) {
 	if r.isGone(l) {
-		key := replicaKey{l.Name, l.TopicID}
+		key := l.key()
 		r.gone[key] = true
 		if !r.goneBefore[key] {
 			return
@@ -139,6 +143,8 @@ func (r *round) problem() error {
 	}
 }
 
+var errNoSegment = errors.New("the broker has committed records, but the directory has no segment; see docs/repair.md#removed-files")
+
 var errNoTopicID = errors.New("partition.metadata has no topic id, which the backup needs; Kafka writes it from version 2.8 on")
 
 // checkLogs reports the logs that cannot be backed up, and compares the others with their pieces.
@@ -153,7 +159,7 @@ func (r *round) checkLogs(ctx context.Context, logs []Log) {
 				r.fail(l, errNoTopicID)
 			}
 		default:
-			r.compare(ctx, r.state.replicas[replicaKey{l.Name, l.TopicID}])
+			r.compare(ctx, r.state.replicas[l.key()])
 		}
 	}
 }
@@ -214,7 +220,8 @@ func (r *round) missing(rep *replica) spans {
 
 	// A recovery finds a piece only through a stored index, and the last PUT of the index may have failed.
 	_, firstUnindexed := rep.gaps(elsewhere, r.state.storedEntry(rep).Pieces)
-	r.progress.setStored(rep.Name, min(first, firstUnindexed), r.now, r.old)
+	rep.storedBelow = min(first, firstUnindexed)
+	r.progress.setStored(rep.Name, rep.storedBelow, r.now, r.old)
 	return gaps
 }
 
@@ -266,7 +273,8 @@ func (r *round) upload(ctx context.Context) error {
 	tasks := r.plan()
 	r.meter.track(tasks)
 	rescues := r.planRescues()
-	if len(tasks)+len(rescues) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
+	last := r.planLastRounds()
+	if len(tasks)+len(rescues)+len(last) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
 		}
@@ -274,7 +282,7 @@ func (r *round) upload(ctx context.Context) error {
 	began := r.opt.Now()
 	p := r.newPacker(r.packSize(), r.roundSize())
 	defer p.close()
-	if err := r.readNew(ctx, p, rescues, tasks); err != nil {
+	if err := r.readNew(ctx, p, last, rescues, tasks); err != nil {
 		return err
 	}
 	added, packErr := p.store(ctx)
@@ -294,6 +302,7 @@ func (r *round) upload(ctx context.Context) error {
 		indexErr = r.writeIndex(ctx, writer)
 	}
 	if indexErr == nil {
+		r.finishLastRounds(last)
 		for _, rep := range r.state.replicas {
 			if rep.log != nil {
 				r.missing(rep)
@@ -304,11 +313,14 @@ func (r *round) upload(ctx context.Context) error {
 }
 
 // readNew adds new records to a packer until it is full, and notes whether a backlog remains.
-func (r *round) readNew(ctx context.Context, p *packer, rescues []rescue, tasks []task) error {
+func (r *round) readNew(ctx context.Context, p *packer, last []*lastTask, rescues []rescue, tasks []task) error {
 	// The removed segments are about to be deleted, so they come first, but leave half of the round.
 	limit := p.limit
 	p.limit = limit / 2
 	p.due = time.Now().Add(r.opt.Interval / 2)
+	if err := r.readLast(ctx, p, last); err != nil {
+		return err
+	}
 	if err := r.rescue(ctx, p, rescues); err != nil {
 		return err
 	}
@@ -328,6 +340,8 @@ func (r *round) readNew(ctx context.Context, p *packer, rescues []rescue, tasks 
 			case errors.Is(err, errQueued): // the gap remains
 			case err != nil:
 				r.fail(t.rep.log, err)
+			case len(t.rep.log.Segments) == 0:
+				r.fail(t.rep.log, errNoSegment)
 			case len(one.pieces) == 0:
 				t.rep.emptyRange = gap
 			}

@@ -55,7 +55,7 @@ func (b *Backup) nextDue(began time.Time, waited bool) time.Time {
 
 // await waits until a round is due, and for a regular one also for its point. It reports whether it
 // has done both. After a removal of unsaved records, it waits only for the broker's other removals, and
-// until the previous round is a quarter of an interval ago.
+// until the previous round is a quarter of an interval ago. The last round of a deleted topic does not wait.
 func (b *Backup) await(ctx context.Context, due, previous time.Time, regular bool) (waited bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var early sync.WaitGroup
@@ -65,7 +65,9 @@ func (b *Backup) await(ctx context.Context, due, previous time.Time, regular boo
 		select {
 		case <-ctx.Done():
 		case <-b.opt.Unsaved:
-			clock.Sleep(ctx, max(time.Second, min(b.opt.Interval/4, 15*time.Second)-time.Since(previous)))
+			clock.Sleep(ctx, max(time.Second, b.watchInterval()-time.Since(previous)))
+			cancel()
+		case <-b.lastRounds.wake:
 			cancel()
 		}
 	})

@@ -88,7 +88,7 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 	for i := range logs {
 		l := &logs[i]
 		byName[l.Name] = l
-		if key := (replicaKey{l.Name, l.TopicID}); l.Err == nil && !l.Off && l.TopicID != "" && s.replicas[key] == nil {
+		if key := l.key(); l.Err == nil && !l.Off && l.TopicID != "" && s.replicas[key] == nil {
 			s.replicas[key] = &replica{Partition: tail.Partition{Name: l.Name, TopicID: l.TopicID}}
 			added = true
 		}

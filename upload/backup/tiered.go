@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"sort"
 	"time"
 
@@ -146,6 +147,27 @@ func (t *Tiered) Logs() ([]Log, error) {
 	return t.addUnstored(logs), nil
 }
 
+// RemovedLogs implements [Deletions.Logs].
+func (t *Tiered) RemovedLogs() (logs []Log) {
+	for p, name := range t.Volume.RemovedReplicas() {
+		all, incomplete := p.SegmentsInSwap()
+		lineage, err := t.Lineage(p.Path())
+		if err != nil || len(all) == 0 { // the broker is deleting the files
+			continue
+		}
+
+		l := Log{Name: name, Lineage: lineage, Compacted: p.Compacted(), Cleaned: max(p.CleanedBelow(), incomplete)}
+		for _, s := range all {
+			// The final manifest lacks an upload that has ended since. Such a segment is still local.
+			evicted := s.State != volume.Local && s.State != volume.Uploaded
+			open := func(ctx context.Context) (File, error) { return t.open(ctx, p, s) }
+			l.Segments = append(l.Segments, Segment{Base: s.Start, Uploaded: evicted, Open: open})
+		}
+		logs = append(logs, l)
+	}
+	return logs
+}
+
 var errUnstored = errors.New("the replica was removed, and its final manifest is not stored yet")
 
 // addUnstored adds the removed replicas whose final manifests the store may lack. Their entries in the
@@ -166,12 +188,17 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 	if p.Reason() == status.ReasonHiddenFile {
 		return errors.New(status.ReasonHiddenFile)
 	}
-	all, incomplete := p.SegmentsInSwap()
+	named, incomplete := p.SegmentsInSwap()
+	all, firstNameless := withNameless(named, p.Nameless())
 	if len(all) == 0 {
 		return nil
 	}
+
 	active := all[len(all)-1].Start
-	l.First = p.FirstOffset()
+	l.First = all[0].Start
+	if len(named) > 0 {
+		l.First = min(l.First, p.FirstOffset())
+	}
 	l.Unverified = unverified(l.First, all, l.Compacted)
 	if l.Compacted {
 		l.Skipped = unverified(l.First, all, false)
@@ -194,7 +221,7 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 	} else if rest := p.NotUploaded(); len(rest) > 0 {
 		l.Uploaded = rest[0].Start
 	}
-	l.Uploaded = max(min(l.Uploaded, active), lowest)
+	l.Uploaded = max(min(l.Uploaded, active, firstNameless), lowest)
 	// Only a manifest says which uploads belong to a compacted log.
 	findable := !t.unlisted && !l.Compacted
 	first := sort.Search(len(all), func(i int) bool { return all[i].Start > l.Uploaded }) - 1
@@ -203,10 +230,35 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 		l.Segments = append(l.Segments, Segment{
 			Base: s.Start, Uploaded: !local || (s.State == volume.Uploaded && findable),
 			Open:   func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
-			Queued: func() bool { return !l.Compacted && s.Next <= l.Watermark && t.queued(s) },
+			Queued: func() bool { return !l.Compacted && s.Start < firstNameless && s.Next <= l.Watermark && t.queued(s) },
 		})
 	}
 	return nil
+}
+
+// withNameless returns the segments that the broker uses, and the lowest base offset of those that have lost
+// their name, or the maximum. No upload will have their records, so they stay in the tail.
+func withNameless(named, nameless []volume.Segment) (all []volume.Segment, first uint64) {
+	first = math.MaxUint64
+	if len(nameless) == 0 {
+		return named, first
+	}
+	for _, s := range nameless {
+		first = min(first, s.Start)
+	}
+
+	// If another file has taken a name, the broker still uses the nameless one.
+	all = slices.Concat(nameless, named)
+	slices.SortStableFunc(all, func(a, b volume.Segment) int { return cmp.Compare(a.Start, b.Start) })
+	all = slices.CompactFunc(all, func(a, b volume.Segment) bool { return a.Start == b.Start })
+
+	for i := range all {
+		all[i].Active = i+1 == len(all)
+		if !all[i].Active {
+			all[i].Next = all[i+1].Start
+		}
+	}
+	return all, first
 }
 
 // unverified returns [Log.Unverified]. In a compacted log, the log cleaner explains missing offsets.

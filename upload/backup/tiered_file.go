@@ -39,6 +39,9 @@ type tieredFile struct {
 
 func (t *Tiered) open(ctx context.Context, p *volume.Partition, s volume.Segment) (File, error) {
 	fd, err := s.File.Handle().Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+	if errors.Is(err, unix.ESTALE) {
+		return nil, fs.ErrNotExist
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/catalog"
@@ -255,6 +256,23 @@ func (k *Keeper) RemovedManually() map[string]bool {
 	for _, e := range k.entries {
 		if e.manifest.Manual {
 			paths[e.manifest.Manifest.Path] = true
+		}
+	}
+	return paths
+}
+
+// Replica identifies a partition without its topic's name.
+type Replica struct{ TopicID, Number string }
+
+// RemovedByBroker returns the paths of the other partitions that have a final manifest.
+func (k *Keeper) RemovedByBroker() map[Replica]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	paths := map[Replica]string{}
+	for _, e := range k.entries {
+		if m := e.manifest; m.History == nil && !m.Manual {
+			number := fmt.Sprint(catalog.NumberOf(m.Manifest.Path))
+			paths[Replica{kafka.TopicID(m.Manifest.Files[bucket.TopicFile]), number}] = m.Manifest.Path
 		}
 	}
 	return paths

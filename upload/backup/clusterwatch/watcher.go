@@ -6,7 +6,7 @@
 // writer's state now and then. A follower steps in when the lease has expired.
 //
 // The package guarantees:
-//   - No method but Run and NewestPoint waits for Kafka or the store.
+//   - No method but Run, NewestPoint and ConfirmDeleted waits for Kafka or the store.
 //   - What cannot be read keeps its previous value, and the state records the failure.
 //   - The saved state is replaced only after it has been read, and at most once per interval.
 //   - A point has the end of a partition only if the transactions there that were open at the point's commits
@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,8 +57,9 @@ type Watcher struct {
 	latest atomic.Pointer[clusterstate.State]
 	whole  atomic.Pointer[clusterstate.State] // the field state, as of latest
 
+	connector kafkaclient.Connector
+
 	// Only Run uses these fields.
-	connector    kafkaclient.Connector
 	state        *clusterstate.State // the whole state, as last read, restored or copied
 	saver        saver
 	waiting      *draft    // the draft that waits for a transaction, if any
@@ -118,6 +120,27 @@ func (w *Watcher) Deleted() map[string]bool {
 		}
 	}
 	return deleted
+}
+
+// ConfirmDeleted asks Kafka which of some topics are deleted. The argument has their names by their ids.
+func (w *Watcher) ConfirmDeleted(ctx context.Context, topics map[string]string) (ids []string, err error) {
+	c := &capture{}
+	if err := w.connect(c); err != nil {
+		return nil, err
+	}
+	defer c.client.Close()
+
+	l, err := c.listTopics(ctx, distinct(slices.Collect(maps.Values(topics))))
+	if err != nil {
+		return nil, err
+	}
+
+	for id, name := range topics {
+		if l.errors[name] == nil && l.topics[name].ID != id {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
 }
 
 // Subscribe registers a function that the watcher calls with each new result of [Watcher.Latest],
