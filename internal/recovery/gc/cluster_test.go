@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -116,6 +117,29 @@ func TestRemoveCluster(t *testing.T) {
 		w.do(err)
 		w.same("keys", w.Keys(), others)
 		w.same("shared segments, and time", []any{shared, time.Since(began)}, []any{60, 2 * share.DefaultWait})
+	})
+}
+
+// A cluster that had attached the topics has released them while gc was waiting, and no member is left to sweep them.
+func TestRemoveOrphansOfACluster(t *testing.T) {
+	withLostCluster(t, 2, func(w *lostCluster) {
+		for _, key := range w.keys("_shared/", ".log") {
+			w.put(bucket.Stem(strings.TrimSuffix(key, ".log")).Ref(1), `{"attached_by":"p/new","shift":1}`)
+		}
+		_, err := w.prepare(w.target).Run(w.t.Context())
+		w.do(err)
+		if _, err := gc.Prepare(w.t.Context(), w.opt, w.target); !errors.Is(err, gc.ErrNothingToRemove) {
+			t.Fatalf("the attached segments are no orphans, but got %v", err)
+		}
+
+		refs := w.keys(".ref")
+		w.do(w.Delete(w.t.Context(), refs[1:]...))
+		shared, err := w.prepare(w.target).Run(w.t.Context())
+		w.do(err)
+
+		kept := w.keys(path.Dir(refs[0]))
+		w.same("deleted segments, and the remaining keys", []any{shared, w.Keys()}, []any{3, kept})
+		w.same("remaining segments", len(w.keys(".log")), 1)
 	})
 }
 

@@ -88,6 +88,12 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	}
 	p.volumes = s.volumes
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
+	if len(s.volumes)+len(p.Reformatted) == 0 {
+		if err := p.addOrphans(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+
 	hasObjects := slices.ContainsFunc(s.volumes, func(v *removal) bool { return !v.own.seen.IsZero() })
 	if !hasObjects && len(p.Reformatted) == 0 {
 		if err := p.evaluateRemains(s, now); err != nil {
@@ -139,7 +145,8 @@ func (p *Plan) read(ctx context.Context, s *survey, now time.Time) error {
 // evaluateRemains decides on a target that has no objects below the name of a volume.
 func (p *Plan) evaluateRemains(s *survey, now time.Time) error {
 	remains := slices.Concat(s.points, s.summaries, s.commands)
-	if p.References == 0 && len(p.Kept) == 0 && len(remains) == 0 && !s.begun {
+	hasOrphans := len(s.volumes) == 0 && len(p.volumes) > 0
+	if p.References == 0 && len(p.Kept) == 0 && len(remains) == 0 && !s.begun && !hasOrphans {
 		return p.nothingError(s)
 	}
 	for _, o := range remains {

@@ -1,6 +1,8 @@
 package gc
 
 import (
+	"context"
+	"fmt"
 	"path"
 
 	"github.com/tierfs/tierfs/internal/bucket"
@@ -35,7 +37,7 @@ func (p *Plan) addShared(s *survey) (deletions []deletedUpload) {
 	// topics may still use the cluster's own group, but upload nothing into it.
 	for _, key := range s.shared.claims {
 		group := bucket.SharedDirOf(key)
-		hasNoUploaders := path.Base(group) == s.cluster || !inUse[group]
+		hasNoUploaders := path.Base(group) == bucket.GroupOf(s.cluster) || !inUse[group]
 		if last && hasNoUploaders {
 			p.first = append(p.first, key)
 		}
@@ -63,15 +65,57 @@ func (p *Plan) addShared(s *survey) (deletions []deletedUpload) {
 		}
 		p.addReleases(u, users, mayDelete)
 		p.References += int64(ours)
-		if others == 0 && u.size > 0 && mayDelete {
-			p.counted[u.stem] = true
-			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
+		if others == 0 && mayDelete {
+			p.countShared(u)
 		}
 		if u.size > 0 && s.leavesLogs(u) {
 			deletions = append(deletions, deletedUpload{stem: stem, dir: u.partition, start: u.start})
 		}
 	}
 	return deletions
+}
+
+// addOrphans plans the deletion of the uploads without a reference in the group of a cluster that has no volume
+// left. A volume that had attached them leaves their deletion to the group's members, and there may be none.
+func (p *Plan) addOrphans(ctx context.Context, s *survey) error {
+	group := bucket.GroupDir(s.SharePrefix, bucket.GroupOf(p.Cluster))
+	if err := s.shared.list(ctx, s.Options, group+"/", false); err != nil {
+		return fmt.Errorf("shared objects: %w", err)
+	}
+	for _, u := range s.shared.uploads {
+		s.uploads[string(u.stem)] = u
+	}
+	if err := s.findNeeded(ctx); err != nil {
+		return err
+	}
+
+	author := &removal{own: &ownObjects{dir: group}} // of the deletion notices
+	for _, u := range s.shared.uploads {
+		if len(u.refs) > 0 || s.needed[string(u.stem)] != nil {
+			continue
+		}
+		if u.newerVersionKey != "" {
+			s.refuseNewerVersion(u.newerVersionKey)
+		}
+
+		author.releases = append(author.releases, share.Release{Upload: u.stem})
+		p.noteActivity(u.stored)
+		p.countShared(u)
+	}
+
+	if len(author.releases) > 0 {
+		p.volumes = []*removal{author}
+	}
+	return nil
+}
+
+// countShared counts an upload that the plan deletes.
+func (p *Plan) countShared(u *upload) {
+	if u.size > 0 {
+		p.counted[u.stem] = true
+		p.SharedSegments++
+		p.SharedBytes += u.size
+	}
 }
 
 // addMembers plans the removal of a volume's member objects.

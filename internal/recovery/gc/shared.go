@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -24,7 +25,8 @@ type upload struct {
 	stem            bucket.Stem
 	partition       string
 	start           uint64
-	size            int64 // of the segment in bytes; 0 if that object is missing
+	size            int64     // of the segment in bytes; 0 if that object is missing
+	stored          time.Time // of that object
 	refs            []*reference
 	pendingDeletion bool   // a deletion of it has begun
 	newerVersionKey string // one of its keys that a later version has written
@@ -72,7 +74,8 @@ func (s *sharedObjects) add(listed bucket.ListedUpload, outside bool) []*referen
 	k, isShared := listed.Shared()
 	u := &upload{
 		stem: listed.Stem, partition: k.Partition, start: k.Start, outside: outside,
-		size: listed.Find(bucket.KindLog).Size, pendingDeletion: listed.Has(bucket.KindDeletionNotice),
+		size: listed.Find(bucket.KindLog).Size, stored: listed.Find(bucket.KindLog).Modified,
+		pendingDeletion: listed.Has(bucket.KindDeletionNotice),
 	}
 	exists := false
 	for _, o := range listed.Objects {
