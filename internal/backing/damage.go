@@ -139,3 +139,10 @@ func MkdirAsOwner(parent int, name string) (int, error) {
 	}
 	return dir, nil
 }
+
+// IsNewerThanMarker reports whether a segment was modified after its N.uploaded was written. The mount and
+// `tierfs check` then compare the two. The result is false if either file is missing.
+func IsNewerThanMarker(dir int, name string) bool {
+	uploaded := linux.ModTime(dir, UploadedName(name))
+	return !uploaded.IsZero() && linux.ModTime(dir, name).After(uploaded)
+}

@@ -70,10 +70,6 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 	if err := linux.Stat(d.FD, name, &st); err != nil {
 		return err
 	}
-	uploaded, err := markerTimes(d.FD, name)
-	if err != nil {
-		return err
-	}
 
 	damage := backing.ReadDamage(d.FD, name)
 	changed := st.Size != rec.Size || damage != backing.NoDamage
@@ -105,7 +101,7 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 
 	// The cleaner's output can have the size and the mtime of the file that it replaces.
 	isNew := s.handedBack && linux.Birth(d.FD, name) > linux.Birth(d.FD, backing.UploadedName(name))
-	modified := (isNew || st.Mtim.Nano() > uploaded[1].Nano()) && !s.stamps.isValid(f)
+	modified := (isNew || backing.IsNewerThanMarker(d.FD, name)) && !s.stamps.isValid(f)
 	if !changed && !modified {
 		return nil
 	}

@@ -35,7 +35,8 @@ const (
 )
 
 // deepPartition reads the sealed local segments of a directory. Each must be valid in the broker's
-// format, and must match its marker and its index. A segment that changes meanwhile is skipped.
+// format, and must match its marker and its index. A segment that changes meanwhile is skipped. Without
+// [Options.Deep], it reads only the segments that a mount would read.
 func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files map[string]bool) error {
 	if c.Rules == nil {
 		return nil
@@ -48,12 +49,17 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if stem := segment.FormatBaseOffset(start); files[stem+bucket.LogSuffix] {
-			if err := c.deepLocal(ctx, fd, d, start); err != nil {
-				return fmt.Errorf("%s/%s: %w", d.path, stem+bucket.LogSuffix, err)
-			}
-			c.advance(1)
+
+		name := backing.SegmentName(start)
+		isWanted := files[name] && (c.Deep || backing.IsNewerThanMarker(fd, name))
+		if !isWanted {
+			continue
 		}
+
+		if err := c.deepLocal(ctx, fd, d, start); err != nil {
+			return fmt.Errorf("%s/%s: %w", d.path, name, err)
+		}
+		c.advance(1)
 	}
 	return nil
 }

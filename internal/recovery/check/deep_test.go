@@ -284,3 +284,21 @@ type beforeErr struct {
 }
 
 func (c *beforeErr) Err() error { c.do(); return c.Context.Err() }
+
+// A mount compares a segment that is newer than its marker, so a check without --deep must too.
+func TestCheckReadsModifiedSegment(t *testing.T) {
+	for name, findings := range map[string]int{"touched": 0, "overwritten": 1} {
+		t.Run(name, func(t *testing.T) {
+			d := newDeepChecked(t)
+			content := bytes.Clone(d.logs[1])
+			content[len(content)/2] ^= byte(findings)
+			d.write(d.name(1, ".log"), string(content))
+			later := time.Now().Add(time.Minute)
+			d.do(os.Chtimes(filepath.Join(d.path, d.name(1, ".log")), later, later))
+
+			if _, found, err := d.run(func(*Options) {}); err != nil || len(found) != findings {
+				t.Errorf("found %q, %v", found, err)
+			}
+		})
+	}
+}

@@ -77,10 +77,7 @@ func (c *checker) checkLocal(ctx context.Context, at string) (*directory, error)
 		}
 		d = &scanned.directory
 		d.query = c.logQueryOf(fd, at)
-		if c.Deep {
-			return c.deepPartition(ctx, fd, d, scanned.files)
-		}
-		return nil
+		return c.deepPartition(ctx, fd, d, scanned.files)
 	})
 	d.done = make(chan struct{})
 	return d, err
