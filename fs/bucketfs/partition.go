@@ -134,7 +134,7 @@ func smallFiles(log *catalog.Log) map[string][]byte {
 	}
 	maps.Copy(files, log.Kafka().Files())
 	for _, base := range log.Empty {
-		files[segment.FormatBaseOffset(base)+bucket.IndexSuffix], files[segment.FormatBaseOffset(base)+".timeindex"] = nil, nil
+		files[segment.FormatBaseOffset(base)+bucket.IndexSuffix], files[segment.FormatBaseOffset(base)+bucket.TimeIndexSuffix] = nil, nil
 	}
 	if len(log.Segments) > 0 && log.Start > log.Segments[0].Start {
 		topic := catalog.TopicOf(log.Name)

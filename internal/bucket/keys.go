@@ -14,8 +14,11 @@ import (
 const (
 	LogSuffix       = ".log"
 	IndexSuffix     = ".index"
-	ChecksumsSuffix = ".sums" // only in the store; block checksums of a segment
-	SidecarSuffix   = ".side" // only in the store; the sidecar object
+	TimeIndexSuffix = ".timeindex" // only Kafka
+	TxnIndexSuffix  = ".txnindex"  // only Kafka; the aborted transactions
+	SnapshotSuffix  = ".snapshot"  // only Kafka; the state of the producers
+	ChecksumsSuffix = ".sums"      // only in the store; block checksums of a segment
+	SidecarSuffix   = ".side"      // only in the store; the sidecar object
 )
 
 // StateDir is the key directory of a volume's heartbeats, manifests and tails.

@@ -14,11 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/objstore"
 )
 
-const (
-	timeIndexSuffix = ".timeindex"
-
-	iggyEntry = 24 // offset u64, timestamp u64, position u64
-)
+const iggyEntry = 24 // offset u64, timestamp u64, position u64
 
 // skipOlder returns the offset, at or after from, below which the log's segments have no timestamp
 // at or after a time in milliseconds. It may pass a gap; see [catalog.Log.FirstMissing].
@@ -66,7 +62,7 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 	if s.log.Format() == segment.Iggy {
 		position = iggyPosition(files[bucket.IndexSuffix], s.next, s.since)
 	} else {
-		position = kafkaPosition(files[bucket.IndexSuffix], files[timeIndexSuffix], max(s.next, first.Start)-first.Start, s.since)
+		position = kafkaPosition(files[bucket.IndexSuffix], files[bucket.TimeIndexSuffix], max(s.next, first.Start)-first.Start, s.since)
 	}
 	if position > 0 && position < uint64(first.Size) {
 		at.position = int64(position)

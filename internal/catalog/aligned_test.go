@@ -128,7 +128,7 @@ func TestSnapshotAfterAttach(t *testing.T) {
 	for _, local := range [][]uint64{nil, {30, 33}} {
 		b := catalogtest.New(t)
 		source := b.Replica("source", 2, running).Log("t-0").Upload(0, 10, 20)
-		source.Store(20, 29, source.Batches(20, 30), map[string][]byte{snapshotSuffix: kafka.SnapshotOf(open)})
+		source.Store(20, 29, source.Batches(20, 30), map[string][]byte{bucket.SnapshotSuffix: kafka.SnapshotOf(open)})
 		target := b.Replica("target", 1, running)
 		target.Topic = "BBBBBBBBBBBBBBBBBBBBBQ"
 		target.Log("u-0").Attach(source, shift).Upload(local...)

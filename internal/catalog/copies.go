@@ -23,13 +23,6 @@ var (
 	errDigest  = objstore.Fault(errors.New("the object does not match the checksum of its upload"))
 )
 
-// Suffixes of Kafka's sidecar files.
-const (
-	timeIndexSuffix = ".timeindex"
-	txnIndexSuffix  = ".txnindex"
-	snapshotSuffix  = ".snapshot"
-)
-
 // copyReader reads the objects of a segment's copies, for the stages of a query and for a [Reader].
 type copyReader struct {
 	store  *bucket.Bucket
@@ -65,7 +58,7 @@ func (cr copyReader) readSidecars(ctx context.Context, c *Copy) (map[string][]by
 	if c.Marker.Flags&marker.FlagSidecar == 0 { // one object for each file
 		needed = []string{bucket.IndexSuffix}
 		if cr.layout == layout.Kafka {
-			needed = append(needed, timeIndexSuffix)
+			needed = append(needed, bucket.TimeIndexSuffix)
 		}
 	}
 	sidecars, err := cr.sidecarsOf(ctx, c.upload)
@@ -124,7 +117,7 @@ func (cr copyReader) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, erro
 }
 
 func sidecarSuffixes() []string {
-	return []string{bucket.SidecarSuffix, bucket.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
+	return []string{bucket.SidecarSuffix, bucket.IndexSuffix, bucket.TimeIndexSuffix, bucket.TxnIndexSuffix, bucket.SnapshotSuffix}
 }
 
 func (cr copyReader) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {

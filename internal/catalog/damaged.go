@@ -106,7 +106,7 @@ func (cb *chainBuilder) hadRecords(ctx context.Context, s *skip, parts []*part) 
 	if errors.Is(err, errSidecar) {
 		return false, nil
 	}
-	times := kafka.TimeIndex(files[timeIndexSuffix])
+	times := kafka.TimeIndex(files[bucket.TimeIndexSuffix])
 	n := times.Len()
 	return n > 0 && within(s.after.Start+uint64(times.At(n-1).Relative)), err
 }

@@ -15,7 +15,7 @@ import (
 // cutShort uploads the first offsets of a segment, with the time index of the whole one.
 func cutShort(l *catalogtest.Log, start, left, next uint64) *catalogtest.Log {
 	index := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, 1), uint32(next-1-start))
-	l.Store(start, left-1, l.Batches(start, left), map[string][]byte{timeIndexSuffix: index})
+	l.Store(start, left-1, l.Batches(start, left), map[string][]byte{bucket.TimeIndexSuffix: index})
 	l.Contiguous = true
 	return l
 }

@@ -57,7 +57,7 @@ func (k KafkaLog) Files() map[string][]byte {
 		bucket.LeaderEpochFile: kafka.FormatEpochs(k.directoryEpochs()),
 	}
 	if k.HasSnapshot() {
-		files[segment.FormatBaseOffset(k.log.Next)+snapshotSuffix] = k.snapshots.at[k.log.Next]
+		files[segment.FormatBaseOffset(k.log.Next)+bucket.SnapshotSuffix] = k.snapshots.at[k.log.Next]
 	}
 	return files
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // A command may use less than all that the store has. The methods in this file replace a reader's log by
@@ -68,7 +69,7 @@ func (r *Reader) EndAtSnapshot(ctx context.Context) error {
 	}
 	last := r.Segments[len(r.Segments)-1]
 	files, err := r.copies.storedSidecars(ctx, last)
-	if snapshot := files[snapshotSuffix]; len(snapshot) > 0 {
+	if snapshot := files[bucket.SnapshotSuffix]; len(snapshot) > 0 {
 		r.endWithSnapshot(last.Start, snapshot)
 	} else if err == nil {
 		err = r.endAtAttachedSegment(ctx)

@@ -16,7 +16,7 @@ type snapshots struct {
 
 func (s *snapshots) add(m *bucket.Manifest) {
 	s.omitted = s.omitted || m.SnapshotOmitted
-	if snapshot := m.Files[segment.FormatBaseOffset(m.Next)+snapshotSuffix]; len(snapshot) > 0 {
+	if snapshot := m.Files[segment.FormatBaseOffset(m.Next)+bucket.SnapshotSuffix]; len(snapshot) > 0 {
 		s.at[m.Next] = snapshot
 	}
 }
@@ -35,7 +35,7 @@ func (r *Reader) CheckProducerState(ctx context.Context) (rebuilds bool, err err
 	}
 
 	// Kafka discards a snapshot at or below the log start offset.
-	hasPrevious := len(files[snapshotSuffix]) > 0 && last.Start > r.Start
+	hasPrevious := len(files[bucket.SnapshotSuffix]) > 0 && last.Start > r.Start
 	if hasPrevious || max(last.Start, r.Start) == 0 {
 		return true, nil
 	}

@@ -243,7 +243,7 @@ func TestSnapshotBeyondTheLimit(t *testing.T) {
 	copy(open[43:], make([]byte, 8+2+4)) // producer 0
 	segmenttest.KafkaSeal(open)
 	l.Store(0, 0, open, nil)
-	l.Store(5, 9, l.Batches(5, 10), map[string][]byte{snapshotSuffix: catalogtest.EmptySnapshot()})
+	l.Store(5, 9, l.Batches(5, 10), map[string][]byte{bucket.SnapshotSuffix: catalogtest.EmptySnapshot()})
 	g.publish()
 	log := g.past(query{includeRemoved: true, end: 1})
 	got, err := log.Transactions.OpenBefore(t.Context(), 1)

@@ -27,9 +27,9 @@ func (r *Reader) Sidecars(ctx context.Context, i int) (map[string][]byte, error)
 		return nil, err
 	}
 	r.add(SidecarRebuilt, s.Start, s.End, "the index files of offsets %d to %d were rebuilt from the records: %v", s.Start, s.End, cause)
-	files = map[string][]byte{bucket.IndexSuffix: indexes.Offset, timeIndexSuffix: indexes.Time}
+	files = map[string][]byte{bucket.IndexSuffix: indexes.Offset, bucket.TimeIndexSuffix: indexes.Time}
 	if len(indexes.Aborted) > 0 {
-		files[txnIndexSuffix] = indexes.Aborted
+		files[bucket.TxnIndexSuffix] = indexes.Aborted
 	}
 	return files, nil
 }

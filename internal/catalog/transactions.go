@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
 )
 
 // Transactions finds the transactions that are open in a Kafka log. It remembers the results of the
@@ -110,7 +111,7 @@ func (ts *Transactions) openAtStart(ctx context.Context, s *Segment) (open []kaf
 	if err != nil {
 		return nil, false, err
 	}
-	open, err = ts.openIn(files[snapshotSuffix])
+	open, err = ts.openIn(files[bucket.SnapshotSuffix])
 	for i := range open {
 		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
 	}

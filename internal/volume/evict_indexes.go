@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
@@ -73,7 +74,7 @@ func dropUnsafeIndexes(stored, local map[string][]byte, size int64, broker *layo
 
 	maps.DeleteFunc(stored, func(suffix string, content []byte) bool {
 		shrinks := len(content) < len(local[suffix]) // the broker would get SIGBUS in its mapping
-		isSparse := suffix == index || suffix == ".timeindex"
+		isSparse := suffix == index || suffix == bucket.TimeIndexSuffix
 		return shrinks || (hasOwnEntries && isSparse)
 	})
 }

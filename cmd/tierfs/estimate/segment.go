@@ -61,7 +61,7 @@ func (p *partition) maxTimestamp(s logSegment) (int64, error) {
 	case segment.Generic:
 		return 0, nil
 	case segment.Kafka:
-		if stamp, err := readTimeIndex(p.file(s, ".timeindex")); stamp > 0 || ioError(err) != nil {
+		if stamp, err := readTimeIndex(p.file(s, bucket.TimeIndexSuffix)); stamp > 0 || ioError(err) != nil {
 			return stamp, err
 		}
 	}

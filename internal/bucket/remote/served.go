@@ -21,12 +21,6 @@ import (
 // rewritten with the segment's Shift. The marker's digest is that of the content. The rewrite
 // discards the leader epochs, so that digest cannot be computed from the served bytes.
 
-// These are suffixes of Kafka's sidecar files.
-const (
-	txnIndexSuffix = ".txnindex"
-	snapshotSuffix = ".snapshot"
-)
-
 // cacheKey returns the key under which a chunk cache has the served bytes.
 func (s Segment) cacheKey() string {
 	if s.Shift == 0 {
@@ -62,10 +56,10 @@ func (s Segment) ServedSidecars(files map[string][]byte) (map[string][]byte, err
 		return files, nil
 	}
 	served := maps.Clone(files)
-	delete(served, snapshotSuffix)
-	if index, ok := served[txnIndexSuffix]; ok {
+	delete(served, bucket.SnapshotSuffix)
+	if index, ok := served[bucket.TxnIndexSuffix]; ok {
 		var err error
-		served[txnIndexSuffix], err = s.Shift.TxnIndex(index)
+		served[bucket.TxnIndexSuffix], err = s.Shift.TxnIndex(index)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %v", ErrSidecar, err)
 		}

@@ -63,7 +63,7 @@ func inspect(ctx context.Context, dir int, s span) (*gap, error) {
 		return nil, err
 	}
 
-	index, err = readIndex(dir, s.base, ".timeindex")
+	index, err = readIndex(dir, s.base, bucket.TimeIndexSuffix)
 	if err != nil {
 		return nil, err
 	}

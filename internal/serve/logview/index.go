@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	timeIndexSuffix = ".timeindex"
-
 	// indexSpacing is the least distance in bytes between two entries that are kept. Kafka's 4 KiB
 	// would take 5 MB of memory for a segment of 1 GiB.
 	indexSpacing = 32 << 10
@@ -55,7 +53,7 @@ func (v *View) index(ctx context.Context, s *catalog.Segment) (*index, error) {
 			return nil, 0, err
 		}
 
-		x := parseIndex(s, files[bucket.IndexSuffix], files[timeIndexSuffix])
+		x := parseIndex(s, files[bucket.IndexSuffix], files[bucket.TimeIndexSuffix])
 		return x, int64(cap(x.entries)) * indexEntryMemory, nil
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/remote"
 	"github.com/tierfs/tierfs/internal/linux"
 )
@@ -71,7 +72,7 @@ func (p *Payload) IndexEndsIn(first, next uint64) bool {
 	}
 
 	offsets := kafka.OffsetIndex(p.readSidecar(".index"))
-	times := kafka.TimeIndex(p.readSidecar(".timeindex"))
+	times := kafka.TimeIndex(p.readSidecar(bucket.TimeIndexSuffix))
 	inOffsets := offsets.Len() > 0 && isInside(offsets.At(offsets.Len()-1).Relative)
 	inTimes := times.Len() > 0 && isInside(times.At(times.Len()-1).Relative)
 	return inOffsets || inTimes

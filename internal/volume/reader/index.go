@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -94,9 +95,6 @@ func (r *Reader) DropIndexes(state *State, from marker.Marker) {
 	state.Cold.Forget()
 }
 
-// timeIndexSuffix is the suffix of Kafka's time index.
-const timeIndexSuffix = ".timeindex"
-
 // withTimeIndex opens a segment's local offset index and time index, and calls use with them.
 func (r *Reader) withTimeIndex(partition linux.Handle, baseOffset uint64, use func(segment.KafkaTimes) error) error {
 	dir, err := r.opt.Disk.OpenDir(partition)
@@ -106,7 +104,7 @@ func (r *Reader) withTimeIndex(partition linux.Handle, baseOffset uint64, use fu
 	defer unix.Close(dir)
 	var files [2]linux.Reader
 	var sizes [2]int64
-	for i, suffix := range []string{r.opt.Broker().IndexSuffix(), timeIndexSuffix} {
+	for i, suffix := range []string{r.opt.Broker().IndexSuffix(), bucket.TimeIndexSuffix} {
 		name := segment.FormatBaseOffset(baseOffset) + suffix
 		fd, err := linux.Open(dir, name, unix.O_RDONLY, 0)
 		if err != nil {

@@ -60,8 +60,6 @@ const (
 	fetchers = 16 // segments whose sidecar files are fetched concurrently
 	// defaultMode stands in for an unknown [Options.BrokerMode].
 	defaultMode = 0o640
-
-	timeIndexSuffix = ".timeindex"
 )
 
 // ErrExists is returned if the partition directory already exists.
@@ -249,7 +247,7 @@ func indexSuffixes(kind layout.Kind) []string {
 	if kind == layout.Iggy {
 		return []string{bucket.IndexSuffix}
 	}
-	return []string{bucket.IndexSuffix, timeIndexSuffix}
+	return []string{bucket.IndexSuffix, bucket.TimeIndexSuffix}
 }
 
 // WriteEmpty writes an empty Kafka segment and its indexes. It is meant for [Options.Finish].

@@ -48,7 +48,6 @@ const (
 	// defaultSegmentBytes is the default of Kafka's segment.bytes. An index cannot address a batch
 	// beyond 2 GiB.
 	defaultSegmentBytes = 1 << 30
-	txnIndexSuffix      = ".txnindex"
 	streamBuffer        = 256 << 10
 )
 
@@ -168,9 +167,9 @@ func (w *streamWriter) writeIndexes(base uint64) error {
 		return err
 	}
 	w.written.Open = indexes.Open
-	files := map[string][]byte{bucket.IndexSuffix: indexes.Offset, timeIndexSuffix: indexes.Time}
+	files := map[string][]byte{bucket.IndexSuffix: indexes.Offset, bucket.TimeIndexSuffix: indexes.Time}
 	if len(indexes.Aborted) > 0 {
-		files[txnIndexSuffix] = indexes.Aborted
+		files[bucket.TxnIndexSuffix] = indexes.Aborted
 	}
 	for suffix, content := range files {
 		if err := w.writeFile(w.dir, segment.FormatBaseOffset(base)+suffix, content, time.Now()); err != nil {

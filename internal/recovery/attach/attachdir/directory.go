@@ -23,9 +23,6 @@ import (
 )
 
 const (
-	snapshotSuffix = ".snapshot"
-	txnIndexSuffix = ".txnindex"
-
 	// These estimate the disk space, in bytes, of the small files of a directory and of a segment.
 	perDirectory = 256 << 10
 	perSegment   = 4 * 4096
@@ -135,8 +132,8 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Reader, r *seed.Reque
 		return start <= d.start || start >= d.end
 	})
 	m.Files = map[string][]byte{
-		bucket.LeaderEpochFile:                            kafka.FormatEpochs(kafka.Epochs{{Epoch: 0, Start: d.start}}),
-		segment.FormatBaseOffset(m.Next) + snapshotSuffix: kafka.EmptySnapshot(),
+		bucket.LeaderEpochFile: kafka.FormatEpochs(kafka.Epochs{{Epoch: 0, Start: d.start}}),
+		segment.FormatBaseOffset(m.Next) + bucket.SnapshotSuffix: kafka.EmptySnapshot(),
 	}
 	records := make(bucket.Markers, len(d.whole))
 	origins := make([]bucket.Registration, len(d.whole))
@@ -196,9 +193,9 @@ func (d *directory) sidecars(ctx context.Context, i int) (map[string][]byte, err
 		return nil, err
 	}
 	files = maps.Clone(files)
-	delete(files, snapshotSuffix)
-	if index, ok := files[txnIndexSuffix]; ok {
-		files[txnIndexSuffix], err = d.shift().TxnIndex(index)
+	delete(files, bucket.SnapshotSuffix)
+	if index, ok := files[bucket.TxnIndexSuffix]; ok {
+		files[bucket.TxnIndexSuffix], err = d.shift().TxnIndex(index)
 		if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", p.base, err)
 		}

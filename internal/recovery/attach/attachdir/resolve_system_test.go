@@ -37,7 +37,7 @@ func TestSourceCompacts(t *testing.T) {
 				l.Compacted, l.Contiguous, l.Snapshot = true, true, catalogtest.EmptySnapshot()
 				for _, s := range segments {
 					content := l.Batches(s.from+s.removed, s.next)
-					rec := l.Store(s.from, s.next-1, content, map[string][]byte{snapshotSuffix: l.Snapshot})
+					rec := l.Store(s.from, s.next-1, content, map[string][]byte{bucket.SnapshotSuffix: l.Snapshot})
 					metadata := catalogtest.MetadataOf(rec)
 					metadata[bucket.CompactedKey] = bucket.CompactedValue(s.removed > 0)
 					bkt.Object(l.Key(rec, bucket.LogSuffix), content, metadata)
