@@ -60,3 +60,36 @@ func TestLastRecordsOfADeletedTopic(t *testing.T) {
 		s.Attached(name, l, 0)
 	}
 }
+
+// TestDeletedTopicWithoutItsLastRound deletes a topic while the mount is paused, until Kafka has removed its files.
+func TestDeletedTopicWithoutItsLastRound(t *testing.T) {
+	t.Parallel()
+	store := fixture.FSStore(t)
+	s := fixture.StartSite(t, fixture.BackupOptions(store, "own"), "own")
+	orders := s.Create("orders", 1, 0)
+	s.Write("orders", orders, false, 300)
+	s.BackedUp("orders", orders)
+
+	s.Tierfs("pause", s.View())
+	s.Write("orders", orders, false, 120)
+	s.Must(s.Checkpointed(s.Ctx))
+	s.DeleteTopic("orders")
+	s.Eventually("the broker has removed the files", func() (bool, error) { return len(s.Directories("orders-0", "")) == 0, nil })
+	s.Tierfs("resume", s.View())
+	s.Eventually("the store lists the topic as deleted", func() (bool, error) {
+		listing := strings.Split(s.Tierfs("topics", "--from", store.URL()), "\n")
+		return fixture.HasLine(listing, []string{"orders", "deleted"}), nil
+	})
+
+	if code, records := catLines(s, "orders"); code != 1 || records != 300 {
+		t.Errorf("cat exits with %d after %d records", code, records)
+	}
+
+	attach := s.AttachArgs(store, "own", "--topic", "orders", s.View())
+	r, err := s.Daemon.Run(s.Ctx, attach...)
+	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "the log had reached 420") {
+		t.Fatalf("attach: %+v, %v", r, err)
+	}
+	s.Tierfs(append(attach, "--accept-loss")...)
+	s.Attached("orders", orders, 0)
+}

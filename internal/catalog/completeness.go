@@ -107,10 +107,18 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 		return ""
 	}
 
-	// No loss is announced for a deleted topic, because its brokers were running.
-	if end := max(l.Start, l.End()); !t.Deleted.IsZero() && end < l.Watermark {
+	hasEnd := func(p *clusterstate.Point) bool {
+		then, _ := p.Log(l.TopicID, NumberOf(l.Name))
+		return then.End != clusterstate.UnknownEnd
+	}
+
+	// No loss is announced for a deleted topic, because its brokers were running. A point after the requested time
+	// shows that the lost records are later ones.
+	endsEarly := !t.Deleted.IsZero() && max(l.Start, l.End()) < l.Watermark
+	pointDecides := k.after != nil && k.after.Logs[l.TopicID] != nil && hasEnd(k.after)
+	if endsEarly && !pointDecides {
 		return fmt.Sprintf("the store ends at offset %d, but the log had reached %d when the topic was deleted; "+
-			"the mounts upload the rest within a minute of the deletion, or never", end, l.Watermark)
+			"the mounts upload the rest within a minute of the deletion, or never", max(l.Start, l.End()), l.Watermark)
 	}
 
 	if k.Newest == nil {
@@ -120,10 +128,6 @@ func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
 		return k.lacksUnannounced(ctx, t, l)
 	}
 
-	hasEnd := func(p *clusterstate.Point) bool {
-		then, _ := p.Log(l.TopicID, NumberOf(l.Name))
-		return then.End != clusterstate.UnknownEnd
-	}
 	switch {
 	case k.after == nil:
 	case hasEnd(k.after):

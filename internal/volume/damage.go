@@ -312,8 +312,8 @@ func (ns *Namespace) beforeSegmentRemoval(d Dir, name string) {
 	ns.table.mu.RUnlock()
 
 	if ns.damage.isSuspect(last.file) {
-		ns.beforeManualRemoval(d, backing.SegmentName(last.start))
-		ns.beforeManualRemoval(d, name)
+		ns.keepAsRemoved(d, backing.SegmentName(last.start))
+		ns.keepAsRemoved(d, name)
 	}
 	if ns.damage.Has(last.file) { // the end of the damage must not look like a repair
 		ns.log.Error("the broker cuts its log at a damaged segment; unless another replica has the later records, "+

@@ -34,6 +34,15 @@ const maxResumed = 100
 // beforeManualRemoval is called with no lock held before a name is unlinked, or is renamed in a way
 // in which Kafka does not.
 func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
+	start, isSegment := backing.SegmentBaseOffset(name)
+	if p := ns.table.loadedPartition(d.Handle); p != nil && isSegment {
+		p.noteNameless(start)
+	}
+	ns.keepAsRemoved(d, name)
+}
+
+// keepAsRemoved keeps what a partition is about to lose with a name, and marks the partition as removed.
+func (ns *Namespace) keepAsRemoved(d Dir, name string) {
 	if name == bucket.MetaFile && ns.disk.IsRoot(d) {
 		ns.manifests.UnpinIdentity()
 	}
@@ -49,7 +58,6 @@ func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 
 	if isSegment {
 		ns.removals.noteManual(p, d, start)
-		p.noteNameless(start)
 	}
 	ns.deletedTopics.keepManual(p)
 	if describesLog(name) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -131,30 +132,35 @@ func (r *round) freeSpace(ctx context.Context) error {
 		for _, p := range rep.Pieces {
 			needed[p.Pack] = true
 		}
+		if rep.refill { // its dropped pieces may have valid records, which are not uploaded again yet
+			current[rep.key()] = spans{{0, math.MaxUint64}}
+		}
 	}
 
 	// A merge may have moved a piece to a pack that no reader can find yet.
-	if s.stored != nil {
-		for _, entry := range s.stored.Entries() {
-			for _, p := range entry.Pieces {
-				offsets := span{p.From, p.Next}
-				isDropped := slices.Equal(current[replicaKey{entry.Name, entry.TopicID}].gaps(offsets), spans{offsets})
-				needed[p.Pack] = needed[p.Pack] || !isDropped
-			}
+	stored := cmp.Or(s.stored, &tail.Index{})
+	for _, entry := range stored.Entries() {
+		for _, p := range entry.Pieces {
+			offsets := span{p.From, p.Next}
+			isDropped := slices.Equal(current[replicaKey{entry.Name, entry.TopicID}].gaps(offsets), spans{offsets})
+			needed[p.Pack] = needed[p.Pack] || !isDropped
 		}
 	}
 
 	unneeded := slices.DeleteFunc(slices.Sorted(maps.Keys(s.packs)), func(id tail.PackID) bool { return needed[id] })
-	if len(unneeded) == 0 {
-		return nil
-	}
 	for _, rep := range s.entries() {
 		rep.dropReplaced(func(p tail.Piece) bool { return !needed[p.Pack] })
 	}
 	if err := r.deletePacks(ctx, unneeded); err != nil {
 		return err
 	}
-	return r.writeIndex(ctx, tail.Running)
+
+	for id := range stored.Packs {
+		if s.packs[id] == nil { // this round or an earlier one has deleted it
+			return r.writeIndex(ctx, tail.Running)
+		}
+	}
+	return nil
 }
 
 // hasExpired reports whether a pack has been unused for the grace period.

@@ -361,3 +361,21 @@ func TestFullStoreIsFreed(t *testing.T) {
 		}
 	}
 }
+
+// The backup drops the pieces of a log that a crash has changed. Their earlier records are still valid.
+func TestFullStoreKeepsPiecesUntilTheirRefill(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.run(2)
+	packs := w.packs()
+
+	w.restart(n, nil)
+	n.part().Truncate(2)
+	w.log = w.log[:1]
+	w.commit(20)
+	w.store.SetHook(func(_ context.Context, op, _ string) error { return map[string]error{"put": objstore.ErrFull}[op] })
+
+	if err := n.Round(t.Context()); !errors.Is(err, objstore.ErrFull) || !slices.Equal(w.packs(), packs) {
+		t.Errorf("the round has left %q of %q, and returned %v", w.packs(), packs, err)
+	}
+}

@@ -154,6 +154,9 @@ func (p *packer) readSegment(ctx context.Context, s *stretch, l *Log, i int, wan
 		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments), compacted: l.Compacted,
 		want: span{want.from, min(want.next, l.segmentEnd(i))}, piece: tail.Piece{From: want.from},
 	}
+	if l.Segments[i].Nameless {
+		r.namelessIn = l
+	}
 	r.seek(r.base, want.from, s.rep.last)
 	complete, err := r.copyFlushed(ctx)
 	if complete { // a compacted log may have no batches for the last offsets
@@ -174,6 +177,7 @@ type segmentReader struct {
 	want    span
 
 	sealed, compacted bool
+	namelessIn        *Log // nil unless the segment is [Segment.Nameless]
 
 	piece tail.Piece // the one that is being written
 	start int64      // its position in the segment
@@ -188,6 +192,9 @@ func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err err
 	for _, wait := range []bool{false, true} {
 		if err == nil || ctx.Err() != nil {
 			return complete, err
+		}
+		if r.namelessIn != nil {
+			return false, fmt.Errorf("an operator has removed the segment, and its records cannot be read now: %w", err)
 		}
 		if failed := r.file.Flush(ctx, wait); failed != nil {
 			return false, failed
@@ -230,6 +237,8 @@ func (r *segmentReader) copy(ctx context.Context) (complete bool, err error) {
 			return false, err
 		case b.Last >= r.want.next:
 			return b.Base >= r.want.next, nil
+		case r.namelessIn != nil && r.namelessIn.Epochs.At(b.Last) > b.epoch():
+			return false, errChanged
 		case b.Last >= r.want.from:
 			r.write(ctx, b)
 		}

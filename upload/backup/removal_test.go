@@ -3,8 +3,10 @@ package backup_test
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/upload/backup"
 	"github.com/tierfs/tierfs/upload/backup/backuptest"
 )
@@ -49,4 +51,28 @@ func TestMissingDirectoryIsReportedInSecondRound(t *testing.T) {
 			t.Errorf("round %d: got %v, want %v", round, err, want)
 		}
 	}
+}
+
+// namelessLog is a volume whose segments an operator has removed.
+type namelessLog struct{ *backuptest.Volume }
+
+func (v namelessLog) Logs() ([]backup.Log, error) {
+	logs, err := v.Volume.Logs()
+	logs[0].Segments[0].Nameless = true
+	return logs, err
+}
+
+// A follower that truncates its log keeps a removed segment open for a minute, and a new leader uses its offsets.
+func TestDiscardedNamelessSegmentIsNotStored(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.nodes[0]
+	w.restart(n, func(o *backup.Options) { o.Volume = namelessLog{n.Volume} })
+	w.run(1)
+
+	w.commit(10)
+	n.part().Epochs = append(slices.Clone(n.part().Epochs), kafka.Epoch{Epoch: 1, Start: 2})
+	if err := n.Round(t.Context()); err == nil {
+		t.Error("the round has no error")
+	}
+	w.wantStored(0, 1)
 }

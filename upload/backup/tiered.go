@@ -189,7 +189,8 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 		return errors.New(status.ReasonHiddenFile)
 	}
 	named, incomplete := p.SegmentsInSwap()
-	all, firstNameless := withNameless(named, p.Nameless())
+	nameless := p.Nameless()
+	all, firstNameless := withNameless(named, nameless)
 	if len(all) == 0 {
 		return nil
 	}
@@ -229,8 +230,9 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 		local := s.State == volume.Local || s.State == volume.Uploaded
 		l.Segments = append(l.Segments, Segment{
 			Base: s.Start, Uploaded: !local || (s.State == volume.Uploaded && findable),
-			Open:   func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
-			Queued: func() bool { return !l.Compacted && s.Start < firstNameless && s.Next <= l.Watermark && t.queued(s) },
+			Nameless: slices.ContainsFunc(nameless, func(other volume.Segment) bool { return other.File == s.File }),
+			Open:     func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
+			Queued:   func() bool { return !l.Compacted && s.Start < firstNameless && s.Next <= l.Watermark && t.queued(s) },
 		})
 	}
 	return nil

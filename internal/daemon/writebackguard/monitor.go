@@ -19,7 +19,7 @@ const (
 	// also the time after which a request without a response exposes all partitions.
 	pollInterval = time.Second
 	// refreshInterval is the time between two requests for all partitions. It bounds how long a change goes
-	// unnoticed that takes two in-sync replicas from a partition while all brokers keep running.
+	// unnoticed that exposes a replicated partition while all brokers keep running.
 	refreshInterval = 15 * time.Second
 	requestTimeout  = 10 * time.Second
 	// minBackoff is the delay after a failed request. It doubles up to refreshInterval.

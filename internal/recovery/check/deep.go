@@ -36,7 +36,7 @@ const (
 
 // deepPartition reads the sealed local segments of a directory. Each must be valid in the broker's
 // format, and must match its marker and its index. A segment that changes meanwhile is skipped. Without
-// [Options.Deep], it reads only the segments that a mount would read.
+// [Options.Deep], it reads only the segments that are newer than their markers.
 func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files map[string]bool) error {
 	if c.Rules == nil {
 		return nil

@@ -134,12 +134,14 @@ func TestRemoveOrphansOfACluster(t *testing.T) {
 
 		refs := w.keys(".ref")
 		w.do(w.Delete(w.t.Context(), refs[1:]...))
+		foreign := w.keys(path.Dir(refs[1]), ".log")[0] + ".bak"
+		w.put(foreign, "an operator's copy")
 		shared, err := w.prepare(w.target).Run(w.t.Context())
 		w.do(err)
 
-		kept := w.keys(path.Dir(refs[0]))
+		kept := append(w.keys(path.Dir(refs[0])), foreign)
 		w.same("deleted segments, and the remaining keys", []any{shared, w.Keys()}, []any{3, kept})
-		w.same("remaining segments", len(w.keys(".log")), 1)
+		w.same("remaining segments, with the copy", len(w.keys(".log")), 2)
 	})
 }
 

@@ -82,6 +82,7 @@ func (p *Plan) addOrphans(ctx context.Context, s *survey) error {
 	if err := s.shared.list(ctx, s.Options, group+"/", false); err != nil {
 		return fmt.Errorf("shared objects: %w", err)
 	}
+	p.Foreign = s.shared.foreign
 	for _, u := range s.shared.uploads {
 		s.uploads[string(u.stem)] = u
 	}
