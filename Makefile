@@ -155,7 +155,7 @@ test:
 test-ci: setup
 	scripts/sandbox.sh --no-flush scripts/test.sh ci
 
-# Every test that needs only `make setup`, with fixed seeds, except those that have passed on this tree.
+# Every test that needs only `make setup`, with fixed seeds.
 # PART=a,b selects parts. See scripts/test-all.sh.
 test-all: setup build/kafka-3.9.stamp build/kerberos.stamp $(APPLICATIONS)
 	@scripts/test-all.sh '$(PART)'

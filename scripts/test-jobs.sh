@@ -30,10 +30,12 @@ part_of() {
   case $1:$2 in
   raced:*) echo race-daemon 1 ;;
 
+  *:internal/suites/accident | *:internal/suites/disaster) echo background 1 ;;
+
   race:internal/suites/* | race:internal/testutil/* | race:internal/recovery/* | race:upload/backup*) echo race-recovery 2 ;;
   race:*) echo race 3 ;;
 
-  *:internal/suites/accident | *:integration/accident) echo accident 1 ;;
+  *:integration/kernels) echo quiet 1 ;; # the tutorial runs `tierfs bench`, which fails on a busy machine
   *:integration/cluster | *:integration/coldread | *:integration/readbucket) echo "${2#*/}" 1 ;;
   *:integration/recovery | *:integration/tiering) echo "${2#*/}" 1 ;;
   *:integration/mount | *:integration/takeover) echo mount 1 ;;
@@ -56,15 +58,21 @@ jobs_of() {
   done
 }
 
+# list orders the parts so that those with brokers come first, because they leave CPU time to the background.
 list() {
-  local packages
+  local packages jobs
   packages=$(test_files system,ci,nightly | packages_of)
+  jobs=$(
+    echo background 1 make lint
+    jobs_of test <<<"$packages"
+    jobs_of writeback <<<fs
+    tagged raced | packages_of | jobs_of raced
+    grep -vE "$not_raced" <<<"$packages" | jobs_of race
+    printf 'checks 1 make %s\n' build demo test-unprivileged
+  )
 
-  printf 'checks 1 make %s\n' lint build demo test-unprivileged
-  jobs_of test <<<"$packages"
-  jobs_of writeback <<<fs
-  grep -vE "$not_raced" <<<"$packages" | jobs_of race
-  tagged raced | packages_of | jobs_of raced
+  grep -F ' integration/' <<<"$jobs"
+  grep -vF ' integration/' <<<"$jobs"
 }
 
 # run OPTION... tests the package. It has its own sandbox, so that a mount left behind fails this job.

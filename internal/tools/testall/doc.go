@@ -1,2 +1,2 @@
-// Package testall tests scripts/test-all.sh in a tiny repository. It contains only tests.
+// Package testall tests scripts/test-all.sh with made-up jobs. It contains only tests.
 package testall
