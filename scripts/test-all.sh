@@ -99,7 +99,8 @@ trap '[ -z "$background" ] || kill -- "-$background" || true; wait; exit 130' IN
 # The summary notices a job that was killed.
 if is_selected quiet; then run_part quiet || true; fi
 if is_selected background; then
-  setsid scripts/test-all.sh --background &
+  # Each simulated mount searches /proc for users of its directory. The brokers' files would cost a fifth of its time.
+  setsid unshare --pid --fork --mount-proc scripts/test-all.sh --background &
   background=$!
 fi
 for part in "${selected[@]}"; do

@@ -58,21 +58,16 @@ jobs_of() {
   done
 }
 
-# list orders the parts so that those with brokers come first, because they leave CPU time to the background.
 list() {
-  local packages jobs
+  local packages
   packages=$(test_files system,ci,nightly | packages_of)
-  jobs=$(
-    echo background 1 make lint
-    jobs_of test <<<"$packages"
-    jobs_of writeback <<<fs
-    tagged raced | packages_of | jobs_of raced
-    grep -vE "$not_raced" <<<"$packages" | jobs_of race
-    printf 'checks 1 make %s\n' build demo test-unprivileged
-  )
 
-  grep -F ' integration/' <<<"$jobs"
-  grep -vF ' integration/' <<<"$jobs"
+  echo background 1 make lint
+  jobs_of test <<<"$packages"
+  jobs_of writeback <<<fs
+  grep -vE "$not_raced" <<<"$packages" | jobs_of race
+  tagged raced | packages_of | jobs_of raced
+  printf 'checks 1 make %s\n' build demo test-unprivileged
 }
 
 # run OPTION... tests the package. It has its own sandbox, so that a mount left behind fails this job.
