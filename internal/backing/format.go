@@ -50,6 +50,9 @@ func ReadFormat(state int) (int, error) {
 	return file.Version, nil
 }
 
+// CheckFormat returns why .tierfs/format cannot be read, or nil.
+func (s *State) CheckFormat() error { return s.ReadJSON(FormatFile, new(formatFile)) }
+
 // RaiseFormat durably gives the current format to the volume whose .tierfs is open as state. It
 // writes nothing if the volume has that format.
 func RaiseFormat(state int) error {

@@ -108,6 +108,10 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := c.checkState(); err != nil {
 		return c.result, err
 	}
+	if err := c.checkOwner(ctx); err != nil {
+		return c.result, err
+	}
+
 	dirs, err := c.directories(ctx)
 	if err == nil {
 		err = c.checkDirectories(ctx, dirs)

@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/linux/durable"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/volume/history"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -52,6 +54,10 @@ func (c *checker) checkState() (err error) {
 		return err
 	}
 	l.checkIdentity(s)
+	l.checkReadable(BadState, s.CheckFormat(), backing.StateDir+"/"+backing.FormatFile,
+		"restore the file from a backup, or remove it if no newer version of tierfs has mounted the directory")
+	l.checkReadable(BadState, s.ReadJSON(backing.HousekeepingFile, new(backing.Housekeeping)), backing.StateDir+"/"+backing.HousekeepingFile,
+		"mount the volume, which replaces the file")
 	l.checkReadable(BadState, s.ReadJSON(backing.EpochFile, new(backing.Epoch)), backing.StateDir+"/"+backing.EpochFile,
 		"remove the file and mount with --take-ownership")
 	l.checkReadable(BadState, s.ReadJSON(backing.RootFile, new(backing.RootAttr)), backing.StateDir+"/"+backing.RootFile,
@@ -103,7 +109,7 @@ func (l *directory) checkIdentity(s *backing.State) {
 	case errors.Is(err, fs.ErrNotExist):
 		l.found(BadState, at, "is missing", remedy)
 	case err == nil && !id.Valid():
-		err = errors.New("the id or the name is malformed")
+		err = errMalformedIdentity
 	}
 	l.checkReadable(BadState, err, at, remedy)
 }
@@ -123,6 +129,62 @@ func (c *checker) checkLocation(s *backing.State, l *directory) {
 		l.foundf(LocationMismatch, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
 	}
 }
+
+// checkOwner reports an identity that is well-formed, but with which a mount would not find its objects. A
+// mounted volume reports that in its status.
+func (c *checker) checkOwner(ctx context.Context) error {
+	id, epoch, err := c.readClaim()
+	if err != nil || !epoch.Claimed { // [checker.checkState] has reported a damaged file
+		return nil
+	}
+	if c.Location == nil || (epoch.Location != nil && !epoch.Location.Accepts(*c.Location)) {
+		return nil
+	}
+
+	key := bucket.OwnerKey(c.Location.Prefix, id.Name)
+	_, content, err := objstore.ReadSmall(ctx, c.Store, key, bucket.MaxOwnerSize)
+	if err != nil && !objstore.IsObjectFault(err) {
+		return fmt.Errorf("read %s: %w", key, err)
+	}
+
+	const at, remedy = backing.StateDir + "/" + backing.VolumeFile, "restore the file from a backup, unless another disk has replaced this one"
+	l := &directory{path: backing.StateDir}
+	owner, err := bucket.ParseOwner(content)
+	switch {
+	case err == nil && owner.Volume != id.ID:
+		l.foundf(BadState, at, remedy, "has the id %s, but %s names the volume %s", id.ID, key, owner.Volume)
+	case err != nil && c.hasKeysOutside(id.Name):
+		l.foundf(BadState, at, remedy, "has the name %s, but the volume's objects are under another", id.Name)
+	}
+	c.report(l)
+	return nil
+}
+
+func (c *checker) readClaim() (id backing.Identity, epoch backing.Epoch, err error) {
+	s, err := backing.OpenState(c.Root)
+	if err != nil {
+		return id, epoch, err
+	}
+	defer s.Close() // read-only
+
+	err = errors.Join(s.ReadJSON(backing.VolumeFile, &id), s.ReadJSON(backing.EpochFile, &epoch))
+	if err == nil && !id.Valid() {
+		err = errMalformedIdentity
+	}
+	return id, epoch, err
+}
+
+// hasKeysOutside reports whether the volume has registered keys of its own under another name.
+func (c *checker) hasKeysOutside(name string) bool {
+	for _, reg := range c.registry {
+		if _, isUnder := reg.PrefixOf(name); !isUnder && !reg.Apart {
+			return true
+		}
+	}
+	return false
+}
+
+var errMalformedIdentity = errors.New("the id or the name is malformed")
 
 var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
 
