@@ -62,6 +62,7 @@ type aclSet struct {
 	renamed  map[clusterstate.ACL]bool     // the literal ACLs that have followed a renamed topic
 	clients  map[string][]string           // the target's own groups and transactional ids, by resource type
 	unseen   []clusterstate.ACL            // patterns of the topics that the target may hide from attach
+	revoked  []clusterstate.ACL            // grants that a deleted topic has lost since
 	list     []attachplan.ACL
 	narrowed bool
 }
@@ -168,7 +169,9 @@ func (s *aclSet) collect() {
 		if saved == nil { // newer than the state, but a pattern may cover it
 			saved = &clusterstate.Topic{Name: d.SourceName}
 		}
-		s.ofTopic[d.Name] = s.state.TopicACLs(saved)
+		acls, revoked := currentACLs(s.state, saved)
+		s.ofTopic[d.Name] = acls
+		s.revoked = append(s.revoked, revoked...)
 		for _, g := range s.state.TopicGroups(d.SourceID) {
 			groups[g.Name] = true
 		}
@@ -254,6 +257,8 @@ func (g *generator) planACLs(ctx context.Context) error {
 		g.note("prefixed and wildcard ACLs become literal ones for the attached topics and their groups where they could affect other resources")
 	}
 	g.plan.ACLs = set.list
+	g.printRevoked(set.revoked)
+
 	omitted := slices.DeleteFunc(slices.Clone(g.state.ACLs), func(acl clusterstate.ACL) bool {
 		return set.present[acl] || set.renamed[acl]
 	})

@@ -28,19 +28,51 @@ func (g *generator) applyRevocations(ctx context.Context) error {
 	var revoked []clusterstate.ACL
 	then.ACLs, revoked = survivingACLs(g.state, states[i])
 	g.state = &then
-	if len(g.drafts) == 0 || len(revoked) == 0 {
-		return nil
-	}
-
-	g.note("ACLs of --at that are not created, because they were removed later: %d; the `not applied:` lines have their commands", len(revoked))
-	for _, acl := range revoked {
-		g.plan.NotApplied = append(g.plan.NotApplied, aclCommand(g.plan.Target, attachplan.ACL(acl)))
+	if len(g.drafts) > 0 {
+		g.printRevoked(revoked)
 	}
 	return nil
 }
 
+// printRevoked adds the commands of grants that the plan leaves out because the source has removed them.
+func (g *generator) printRevoked(revoked []clusterstate.ACL) {
+	before := len(g.plan.NotApplied)
+	for _, acl := range revoked {
+		command := aclCommand(g.plan.Target, attachplan.ACL(acl))
+		if !slices.Contains(g.plan.NotApplied, command) {
+			g.plan.NotApplied = append(g.plan.NotApplied, command)
+		}
+	}
+
+	if added := len(g.plan.NotApplied) - before; added > 0 {
+		g.note("saved ACLs that are not created, because they were removed later: %d; the `not applied:` lines have their commands", added)
+	}
+}
+
+// currentACLs returns the ACLs that apply to a topic, and the grants that a deleted one has lost since. Operators remove
+// a topic's own ACLs together with it, which revokes nothing. A pattern is removed only to lock a user out, and a later
+// DENY entry has the same purpose.
+func currentACLs(state *clusterstate.State, t *clusterstate.Topic) (acls, revoked []clusterstate.ACL) {
+	for _, acl := range state.TopicACLs(t) {
+		isPatternGrant := isPattern(acl) && acl.Permission != denyPermission
+		if isPatternGrant && !slices.Contains(state.ACLs, acl) {
+			revoked = append(revoked, acl)
+		} else {
+			acls = append(acls, acl)
+		}
+	}
+
+	denials, _ := splitDenials(state.ACLs)
+	for _, acl := range denials {
+		if acl.Matches(topicResource, t.Name) && !slices.Contains(acls, acl) {
+			acls = append(acls, acl)
+		}
+	}
+	return acls, revoked
+}
+
 // survivingACLs returns the DENY entries of both states with the ALLOW entries that both have, and
-// separately the other ALLOW entries of then. A topic that was deleted keeps the ACLs that it last had.
+// separately the other ALLOW entries of then. A topic that was deleted keeps its own ACLs; see [currentACLs].
 func survivingACLs(then, now *clusterstate.State) (kept, revoked []clusterstate.ACL) {
 	current := map[clusterstate.ACL]bool{}
 	for _, acl := range now.ACLs {
@@ -64,7 +96,7 @@ func survivingACLs(then, now *clusterstate.State) (kept, revoked []clusterstate.
 			continue
 		}
 		for _, acl := range t.ACLs {
-			isOldGrant := earlier[acl] && acl.Permission != denyPermission
+			isOldGrant := earlier[acl] && acl.Permission != denyPermission && !isPattern(acl)
 			isNewDenial := !earlier[acl] && acl.Permission == denyPermission
 			if !current[acl] && (isOldGrant || isNewDenial) {
 				acl.PatternType, acl.ResourceName = literalPattern, t.Name

@@ -209,7 +209,7 @@ func TestAtRestoresNoRevokedGrant(t *testing.T) {
 		"nothing has changed":          {func(*clusterstate.State) {}, true, true},
 		"the grant was removed":        {func(s *clusterstate.State) { s.ACLs = nil }, false, false},
 		"a denial was added":           {func(s *clusterstate.State) { s.ACLs = append(s.ACLs, deny("TOPIC", "PREFIXED", "u")) }, true, false},
-		"it outlived a deleted topic":  {func(s *clusterstate.State) { withoutUsers(s, grant) }, false, true},
+		"it outlived a deleted topic":  {func(s *clusterstate.State) { withoutUsers(s, grant) }, false, false},
 		"a deleted topic had a denial": {func(s *clusterstate.State) { withoutUsers(s, grant, deny("TOPIC", "LITERAL", "users")) }, false, false},
 	} {
 		s := newLostCluster(t)
@@ -224,6 +224,33 @@ func TestAtRestoresNoRevokedGrant(t *testing.T) {
 		orders, users := permits(plan.ACLs, "User:a", "TOPIC", "orders"), permits(plan.ACLs, "User:a", "TOPIC", "users")
 		printed := slices.Contains(plan.NotApplied, aclCommand(plan.Target, attachplan.ACL(grant)))
 		if orders != c.orders || users != c.users || printed == c.orders {
+			t.Errorf("%s: the plan has %v, and prints %q", name, plan.ACLs, plan.NotApplied)
+		}
+	}
+}
+
+func TestDeletedTopicGetsNoRevokedGrant(t *testing.T) {
+	own, prefixed := allow("TOPIC", "LITERAL", "users"), allow("TOPIC", "PREFIXED", "us")
+	for name, c := range map[string]struct {
+		atDeletion         clusterstate.ACL
+		now                []clusterstate.ACL
+		permitted, printed bool
+	}{
+		"its own grant went with it": {own, nil, true, false},
+		"a prefixed grant remains":   {prefixed, []clusterstate.ACL{prefixed}, true, false},
+		"a prefixed grant is gone":   {prefixed, nil, false, true},
+		"a denial was added":         {own, []clusterstate.ACL{deny("TOPIC", "PREFIXED", "u")}, false, false},
+	} {
+		s := newLostCluster(t)
+		users := &s.state.Topics[1]
+		users.Deleted, users.ACLs, s.state.ACLs = time.Now(), []clusterstate.ACL{c.atDeletion}, c.now
+
+		o := s.options(t)
+		o.Topics = []string{"users"}
+		plan := must(Generate(t.Context(), newCluster(t, 1, 1).target(), o)).Plan
+
+		isPrinted := slices.Contains(plan.NotApplied, aclCommand(plan.Target, attachplan.ACL(c.atDeletion)))
+		if permits(plan.ACLs, "User:a", "TOPIC", "users") != c.permitted || isPrinted != c.printed {
 			t.Errorf("%s: the plan has %v, and prints %q", name, plan.ACLs, plan.NotApplied)
 		}
 	}
