@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -94,6 +95,23 @@ func TestUnusualBatches(t *testing.T) {
 		kafka.SealBatch(batch)
 		if _, err := decodeAll(f, batch); !errors.Is(err, errMalformed) {
 			t.Errorf("2 records with the count %d: %v", count, err)
+		}
+	}
+}
+
+// A Java producer streams, so its frames declare the window of their level, and no content size.
+func TestZstdWithLargeWindow(t *testing.T) {
+	const window128MiB, rleBlock, lastBlock = 17 << 3, 1 << 1, 1
+	f := must(newInflater(1 << 16))
+
+	for size, fits := range map[int]bool{100: true, 1 << 16: true, 1<<16 + 1: false} {
+		header := size<<3 | rleBlock | lastBlock
+		frame := []byte{0x28, 0xb5, 0x2f, 0xfd, 0, window128MiB, byte(header), byte(header >> 8), byte(header >> 16), 'a'}
+
+		var got string
+		err := f.inflate(frame, int(kgo.CodecZstd), func(plain []byte) error { got = string(plain); return nil })
+		if fits != (got == strings.Repeat("a", size)) || fits == errors.As(err, new(tooLargeError)) {
+			t.Errorf("%d bytes: got %d, %v", size, len(got), err)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,6 +47,7 @@ type record struct {
 // inflater decompresses batches up to a size. Its methods may be called in parallel.
 type inflater struct {
 	codecs  kgo.Decompressor
+	zstd    *zstd.Decoder // has no goroutines, so it needs no closing
 	limit   int
 	buffers sync.Pool // of *[]byte
 }
@@ -61,7 +63,9 @@ func newInflater(limit int) (*inflater, error) {
 	}
 	defer client.Close()
 	f.codecs = client.OptValue(kgo.WithDecompressor).(kgo.Decompressor)
-	return f, nil
+
+	f.zstd, err = zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderConcurrency(0))
+	return f, err
 }
 
 // GetDecompressBytes implements kgo.PoolDecompressBytes.
@@ -80,7 +84,7 @@ func (f *inflater) inflate(data []byte, codec int, use func([]byte) error) error
 	if codec == 0 {
 		return use(data)
 	}
-	plain, err := f.codecs.Decompress(data, kgo.CompressionCodecType(codec))
+	plain, err := f.decompress(data, kgo.CompressionCodecType(codec))
 	if errors.Is(err, kgo.ErrMaxDecompress) {
 		return tooLargeError{f.limit}
 	} else if err != nil {
@@ -88,6 +92,29 @@ func (f *inflater) inflate(data []byte, codec int, use func([]byte) error) error
 	}
 	defer f.PutDecompressBytes(plain)
 	return use(plain)
+}
+
+// decompress limits the decoded bytes. For zstd, kgo also limits the window that a frame declares, which is
+// up to 128 MiB for any batch of a Java producer with a level from 20 on.
+func (f *inflater) decompress(data []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if codec != kgo.CodecZstd {
+		return f.codecs.Decompress(data, codec)
+	}
+
+	const growth = 8
+	buffer := f.GetDecompressBytes(data, codec)
+	for size := max(cap(buffer), growth*len(data), 1<<10); ; size *= growth {
+		size = min(size, f.limit)
+		buffer = slices.Grow(buffer[:0], size)
+
+		plain, err := f.zstd.DecodeAll(data, buffer[:0:size])
+		switch {
+		case !errors.Is(err, zstd.ErrDecoderSizeExceeded):
+			return plain, err
+		case size == f.limit:
+			return nil, kgo.ErrMaxDecompress
+		}
+	}
 }
 
 // decodeKafka passes each record of a verified batch or legacy message to take, and returns the
