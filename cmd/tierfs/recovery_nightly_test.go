@@ -38,12 +38,12 @@ func TestRecoveryTest(t *testing.T) {
 			aside := filepath.Join(filepath.Dir(w.store), "aside")
 			must(t, os.Rename(objects[0], aside))
 			await("failed")
-			w.wantOutput(0, "WARNING|eviction is suspended|would not find the evicted offsets 40", "status", w.backingDir)
+			w.wantOutput(1, "ERROR|eviction is suspended|would not find the evicted offsets 40", "status", "--check", w.backingDir)
 
 			must(t, os.Rename(aside, objects[0]))
 			await("passed")
 			if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "OK") {
-				t.Errorf("the warning outlasts its cause:\n%s", out)
+				t.Errorf("the error outlasts its cause:\n%s", out)
 			}
 			w.stop()
 		})

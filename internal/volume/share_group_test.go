@@ -22,7 +22,7 @@ func testShareGroup(t *testing.T) {
 		{"cluster.id=abc-_1\n", true, membership.Sharing{Group: membership.ByCluster}, "abc-_1"},
 		{"cluster.id=abc\n", false, membership.Sharing{Group: membership.ByCluster}, ""},
 		{"cluster.id=abc\n", false, membership.Sharing{Group: membership.ByCluster, Asked: true}, "abc"},
-		{"cluster.id=../x\n", true, membership.Sharing{Group: membership.ByCluster}, ""},
+		{"cluster.id=../x\n", true, membership.Sharing{Group: membership.ByCluster}, "id-bd15ffc83bbfd04de92d0c4f2d7e1749"},
 		{"node.id=1\n", true, membership.Sharing{Group: membership.ByCluster}, ""},
 		{"cluster.id=abc\n", false, membership.Sharing{Group: "mine"}, "mine"},
 		{"cluster.id=abc\n", true, membership.Sharing{}, ""},
