@@ -72,11 +72,13 @@ list() {
 
 # run OPTION... tests the package. It has its own sandbox, so that a mount left behind fails this job.
 run() {
-  local sandbox=--memory
+  local sandbox=--memory timeout=60m
+  # The background only gets the CPU time that the other parts leave.
+  if [[ $(part_of "$kind" "$target") = background* ]]; then timeout=4h; fi
   if [[ /$target =~ $brokers|$on_disk ]]; then sandbox=--no-flush; fi
   if [[ /$target =~ $brokers ]]; then set -- -parallel 4 "$@"; fi
 
-  scripts/sandbox.sh "$sandbox" go test -json -count=1 -timeout 60m "$@" "./$target" |
+  scripts/sandbox.sh "$sandbox" go test -json -count=1 -timeout "$timeout" "$@" "./$target" |
     go run ./internal/tools/testreport "$times"
 }
 
