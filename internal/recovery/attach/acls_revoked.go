@@ -49,9 +49,9 @@ func (g *generator) printRevoked(revoked []clusterstate.ACL) {
 	}
 }
 
-// currentACLs returns the ACLs that apply to a topic, and the grants that a deleted one has lost since. Operators remove
-// a topic's own ACLs together with it, which revokes nothing. A pattern is removed only to lock a user out, and a later
-// DENY entry has the same purpose.
+// currentACLs returns the ACLs that apply to a topic, and the grants that a deleted one has lost
+// since. Operators remove a topic's own ACLs together with it, which revokes nothing. A pattern is
+// removed only to lock a user out, and a later DENY entry has the same purpose.
 func currentACLs(state *clusterstate.State, t *clusterstate.Topic) (acls, revoked []clusterstate.ACL) {
 	for _, acl := range state.TopicACLs(t) {
 		isPatternGrant := isPattern(acl) && acl.Permission != denyPermission
