@@ -15,15 +15,11 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
-	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/cat"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/clock"
 	"github.com/tierfs/tierfs/internal/config"
-	"github.com/tierfs/tierfs/internal/daemon/settings"
-	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -57,17 +53,12 @@ const catExample = `  # The last six hours of a topic
 
 // catRequest holds the arguments of `tierfs cat`.
 type catRequest struct {
-	cat.Options
+	ctl.Cat
 	partition                                 int32
 	offset, endOffset                         int64
 	since, until, format, isolation, maxBatch string
-	topics, topicIDs                          []string
-	ids                                       map[string]string // by topic, from topicIDs
+	topicIDs                                  []string
 	formats                                   catFormats
-
-	atText string
-	at     time.Time
-	past   map[string]*cat.Past // by topic; nil without --at
 }
 
 func catCommand(p *program) *cobra.Command {
@@ -80,12 +71,12 @@ func catCommand(p *program) *cobra.Command {
 	showFromFlag(cmd, "the store")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.topics = args
+		r.Topics = args
 		if err := r.parse(cmd.Flags(), p.environ); err != nil {
 			return human.Usage(err)
 		}
-		if r.formats.registry != nil {
-			defer r.formats.registry.Close()
+		if r.Registry != nil {
+			defer r.Registry.Close()
 		}
 		if time.Until(r.Since) > time.Minute { // no error, because a record's timestamp can be in the future
 			p.warn("--since " + human.Time(r.Since) + " is in the future; check the time zone")
@@ -100,10 +91,7 @@ func catCommand(p *program) *cobra.Command {
 			return err
 		}
 		// There is nothing to clean up, so Ctrl-C ends the process, even while a write is blocked.
-		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
-			r.Options.Options = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
-			return p.cat(cmd.Context(), &r, location)
-		})
+		return p.cat(cmd.Context(), &r, c)
 	}
 	return cmd
 }
@@ -115,7 +103,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each partition at the oldest record that backup.history keeps, instead of the log start offset; Kafka only")
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`; attach --until keeps whole batches instead")
-	f.StringVar(&r.atText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, like attach --at; the value latest selects the newest point")
+	f.StringVar(&r.AtText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, like attach --at; the value latest selects the newest point")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
 	f.StringVar(&r.format, "format", "json", "the output `FORMAT`: json, or raw for each value followed by a newline")
 	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`: read_committed, or read_uncommitted to include aborted and open transactions")
@@ -161,7 +149,7 @@ func (r *catRequest) parse(f *pflag.FlagSet, environ []string) error {
 		r.Offset = new(uint64(r.offset))
 	}
 	r.EndOffset = uint64(r.endOffset)
-	if err := r.formats.parse(f, environ, &r.Options); err != nil {
+	if err := r.formats.parse(f, environ, &r.Cat); err != nil {
 		return err
 	}
 	if err := r.parseTopics(); err != nil {
@@ -174,12 +162,12 @@ func (r *catRequest) parse(f *pflag.FlagSet, environ []string) error {
 }
 
 func (r *catRequest) parseTopics() (err error) {
-	for i, name := range r.topics {
-		if slices.Contains(r.topics[:i], name) {
+	for i, name := range r.Topics {
+		if slices.Contains(r.Topics[:i], name) {
 			return fmt.Errorf("the topic %s is named twice", name)
 		}
 	}
-	r.ids, _, err = kafka.ReadTopics(r.topicIDs)
+	r.TopicIDs, _, err = kafka.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
@@ -187,8 +175,8 @@ func (r *catRequest) parseTopics() (err error) {
 	named := kafka.NamedTopics(r.topicIDs)
 	readsNoneNamed := len(named) > 0 && !slices.ContainsFunc(named, r.reads)
 	needsAll := len(named) < len(r.topicIDs) || readsNoneNamed
-	for _, name := range r.topics {
-		if needsAll && r.ids[name] == "" {
+	for _, name := range r.Topics {
+		if needsAll && r.TopicIDs[name] == "" {
 			return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), name)
 		}
 	}
@@ -197,8 +185,22 @@ func (r *catRequest) parseTopics() (err error) {
 
 // reads reports whether a topic is printed, or is the source of the schemas.
 func (r *catRequest) reads(topic string) bool {
-	hasSchemas := needsSchemas(r.Options) && r.formats.registry == nil && topic == r.formats.topic
-	return slices.Contains(r.topics, topic) || hasSchemas
+	hasSchemas := r.ReadsSchemaTopic() && topic == r.SchemaTopic
+	return slices.Contains(r.Topics, topic) || hasSchemas
+}
+
+func (r *catRequest) parseAt(f *pflag.FlagSet) (err error) {
+	isIggy := func(topic string) bool { return strings.Contains(topic, "/") }
+	switch {
+	case !f.Changed("at"):
+		return nil
+	case f.Changed("until"):
+		return errors.New("--at and --until both end the logs; use one of them")
+	case r.Volume != "" || slices.ContainsFunc(r.Topics, isIggy):
+		return errors.New("--at needs the recovery points of a Kafka cluster, so it applies neither to Iggy nor to --volume")
+	}
+	r.At, err = parseAt(r.AtText)
+	return err
 }
 
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
@@ -221,117 +223,14 @@ func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
 	return nil
 }
 
-func (p *program) cat(ctx context.Context, r *catRequest, location string) error {
+func (p *program) cat(ctx context.Context, r *catRequest, c *config.Config) error {
 	brokenPipes := make(chan os.Signal, 1) // while it is registered, a write fails instead of ending the process
 	signal.Notify(brokenPipes, unix.SIGPIPE)
 	defer signal.Stop(brokenPipes)
-	complete, err := p.catTopics(ctx, r)
-	switch {
-	case errors.Is(err, catalog.ErrNoVolumes):
-		return catalog.NoVolumesError(location, r.Prefix)
-	case errors.Is(err, cat.ErrSchemasUnavailable):
-		return err
-	case err != nil && !errors.Is(err, unix.EPIPE):
-		return fmt.Errorf("%s: %w", location, err)
-	case !complete:
+
+	complete, err := r.Run(ctx, c, p.stdout, report.Cat{Stderr: p.stderr, Warning: p.warn})
+	if err == nil && !complete {
 		return errFound
 	}
-	return nil
-}
-
-// selectTopics finds all topics in the store as it is now. complete is the result of [program.returnToPoint].
-func (p *program) selectTopics(ctx context.Context, r *catRequest) (topics []*cat.Selection, complete bool, err error) {
-	names := slices.Clone(r.topics)
-	if needsSchemas(r.Options) && r.formats.registry == nil {
-		names = append(names, r.formats.topic)
-	}
-	r.Scope = catalog.OfTopics(names)
-	c, err := catalog.Open(ctx, r.Options.Options)
-	if err != nil {
-		return nil, false, err
-	}
-	complete = true
-	if r.atText != "" {
-		complete, err = p.returnToPoint(ctx, c, r)
-		if err != nil {
-			return nil, false, err
-		}
-	}
-	for _, name := range r.topics {
-		o := r.Options
-		o.Topic = name
-		o.TopicID = r.ids[name]
-		o.Past = r.past[name]
-		s, result, err := cat.Select(ctx, c, o)
-		if err != nil {
-			report.CatProblems(p.stderr, result, p.warn)
-			return nil, false, err
-		}
-		topics = append(topics, s)
-	}
-	return topics, complete, nil
-}
-
-// backupPoll is the time between two checks whether the backup has reached --until.
-const backupPoll = 3 * time.Second
-
-// awaitTopics is selectTopics, but waits for the backup of the records before --until.
-func (p *program) awaitTopics(ctx context.Context, r *catRequest) (topics []*cat.Selection, complete bool, err error) {
-	for reported := 0; ; {
-		topics, complete, err = p.selectTopics(ctx, r)
-		if err != nil {
-			return nil, false, err
-		}
-
-		pending := 0
-		for _, s := range topics {
-			n, err := s.Pending(ctx)
-			if err != nil {
-				return nil, false, err
-			}
-			pending += n
-		}
-		if pending == 0 {
-			return topics, complete, nil
-		}
-
-		if pending != reported {
-			fmt.Fprintf(p.stderr, "waiting until the backup of %s has reached --until\n", human.Quantity(int64(pending), "partition"))
-			reported = pending
-		}
-		if !clock.Sleep(ctx, backupPoll) {
-			return nil, false, ctx.Err()
-		}
-	}
-}
-
-// catTopics finds all topics and their schemas before it prints a record.
-func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, err error) {
-	topics, complete, err := p.awaitTopics(ctx, r)
-	if err != nil {
-		return false, err
-	}
-	if needsSchemas(r.Options) {
-		allSchemas, err := p.addDecoders(ctx, r, topics)
-		if err != nil {
-			return false, err
-		}
-		complete = complete && allSchemas
-	}
-	left := r.Count
-	for _, s := range topics {
-		s.Options.Count = left
-		result, err := s.Write(ctx, p.stdout)
-		if err == nil && r.past == nil {
-			report.CatEnds(p.stderr, s.Options.Topic, result)
-		}
-		report.CatProblems(p.stderr, result, p.warn)
-		complete = complete && result.Complete()
-		left -= result.Counted
-		reachedCount := r.Count > 0 && left == 0
-		if err != nil || reachedCount {
-			return complete, err
-		}
-	}
-	return complete, nil
+	return err
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -19,9 +18,7 @@ import (
 	"github.com/tierfs/tierfs/cmd/tierfs/ctl"
 	"github.com/tierfs/tierfs/cmd/tierfs/report"
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/cat"
-	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
@@ -29,7 +26,6 @@ import (
 	"github.com/tierfs/tierfs/internal/daemon/supervisor"
 	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/bugtest"
@@ -176,42 +172,15 @@ func (h *headless) Restore(older bool) Result {
 }
 
 func (h *headless) Cat(c Cat) Result {
-	var stdout, stderr bytes.Buffer
-	var complete bool
-	err := storeconn.With(h.ctx, h.config, storeconn.ReadOnly, func(store *bucket.Bucket, _ string) (err error) {
-		o := catalog.Options{Store: store, Prefix: StorePrefix, SharePrefix: settings.SharePrefix(h.config), Scope: catalog.OfTopics([]string{c.Topic})}
-		complete, err = printTopic(h.ctx, o, c, &stdout, &stderr)
-		return err
-	})
-	return h.result(stdout.String(), stderr.String(), !complete, err)
-}
-
-// printTopic takes the steps of `tierfs cat` for one topic.
-func printTopic(ctx context.Context, store catalog.Options, c Cat, stdout, stderr io.Writer) (complete bool, _ error) {
-	logs, err := catalog.Open(ctx, store)
-	if err != nil {
-		return false, err
-	}
-	o := cat.Options{Options: store, Topic: c.Topic, Cluster: c.Cluster, IncludeRemoved: c.IncludeRemoved, MaxBatchSize: cat.DefaultMaxBatchSize}
-	warn := func(text string) { fmt.Fprintln(stderr, text) }
-
-	complete = true
+	command := ctl.Cat{Options: cat.Options{Cluster: c.Cluster, IncludeRemoved: c.IncludeRemoved}, Topics: []string{c.Topic}}
 	if !c.At.IsZero() {
-		past, err := attach.LogsAt(ctx, logs, attach.Selection{Cluster: c.Cluster, Topics: []string{c.Topic}, At: c.At, AtText: c.At.String()})
-		if err != nil {
-			return false, err
-		}
-		o.Cluster, o.Past = past.Cluster, ctl.PastOf(past.Topics[c.Topic])
-		complete = len(past.Incomplete) == 0
-		warn(strings.Join(past.Incomplete, "\n"))
+		command.At, command.AtText = c.At, c.At.String()
 	}
 
-	selection, result, err := cat.Select(ctx, logs, o)
-	if err == nil {
-		result, err = selection.Write(ctx, stdout)
-	}
-	report.CatProblems(stderr, result, warn)
-	return complete && result.Complete(), err
+	var stdout, stderr bytes.Buffer
+	messages := report.Cat{Stderr: &stderr, Warning: func(text string) { fmt.Fprintln(&stderr, text) }}
+	complete, err := command.Run(h.ctx, h.config, &stdout, messages)
+	return h.result(stdout.String(), stderr.String(), !complete, err)
 }
 
 // logBuffer is a buffer that is safe for concurrent use.
