@@ -29,9 +29,8 @@ type topicsRequest struct {
 	history bool
 	json    bool
 
-	price      topicreport.Price
-	keeping    []objstore.KeepingSetting // the bucket's settings that keep deleted objects
-	notChecked error                     // why there may be more of them
+	price        topicreport.Price
+	keepsDeleted func(context.Context) ([]objstore.Kept, error)
 }
 
 func topicsCommand(p *program) *cobra.Command {
@@ -53,7 +52,8 @@ is its monthly price, from prices.storage_gib_month of this command or else of t
 --history shows how far back each topic can be recovered, and when it suddenly lost records or
 changed its settings. It prints the commands that undo a loss, and that move back the consumer groups
 that have skipped records. All figures then include the removed records that backup.history keeps.
-The store has no records of the segments that Kafka has dropped before ERASED BEFORE.
+The store has no records of the segments that Kafka has dropped before ERASED BEFORE. If the
+bucket keeps deleted objects, that column adds the time from which this is true.
 
 The exit status is 1 if an object is unreadable, or if offsets or partitions are missing. See
 docs/backup.md.`,
@@ -82,11 +82,9 @@ docs/backup.md.`,
 			return err
 		}
 		what.price = topicreport.Price{GiBMonth: float64(c.Prices.StorageGiBMonth), Currency: c.Prices.Currency}
+		what.keepsDeleted = func(ctx context.Context) ([]objstore.Kept, error) { return storeconn.KeepsDeleted(ctx, c) }
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s *bucket.Bucket, location string) error {
-				if what.history {
-					what.keeping, what.notChecked = storeconn.KeepsDeleted(ctx, c)
-				}
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
 			})
 		})
@@ -101,13 +99,8 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	o.History = what.history
 	o.Advice = p.advice
 	o.Price = what.price
-	for _, s := range what.keeping {
-		o.BucketBlockers = append(o.BucketBlockers, topicreport.Blocker{Kind: "bucket", Reason: "the bucket's " + s.Name + " keeps deleted objects", Fix: s.Fix})
-	}
+	o.KeepsDeleted = what.keepsDeleted
 	result, err := topicreport.List(ctx, o)
-	if err == nil && what.notChecked != nil {
-		result.NotChecked = human.OneLine(what.notChecked)
-	}
 	err = errors.Join(err, bar.Clear())
 	switch {
 	case errors.Is(err, catalog.ErrNoVolumes):

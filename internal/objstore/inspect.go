@@ -19,15 +19,12 @@ type Service interface {
 	Store
 	Inspector
 	LifecycleReader
-	// KeepsDeleted returns the settings of the bucket that keep the content of deleted objects. The
-	// error says what it could not check.
-	KeepsDeleted(ctx context.Context) ([]KeepingSetting, error)
+	// KeepsDeleted returns what the bucket keeps of the deleted objects in the directory dir. The
+	// error names the setting that could not be read, and any missing permission.
+	KeepsDeleted(ctx context.Context, dir string) ([]Kept, error)
 	// PermissionName returns the service's name for a permission, such as s3:PutObject.
 	PermissionName(p Permission) string
 }
-
-// KeepingSetting is a setting of a bucket, with the steps that end its effect.
-type KeepingSetting struct{ Name, Fix string }
 
 // inspect adds the warnings about the bucket's settings to the report.
 func (p *probe) inspect(ctx context.Context, s Store) {

@@ -46,7 +46,7 @@ type LifecycleReader interface {
 // Touches reports whether the rule matches any key in the directory dir. An empty dir is the whole
 // bucket.
 func (r LifecycleRule) Touches(dir string) bool {
-	dir = strings.TrimPrefix(dir+"/", "/")
+	dir = DirPrefix(dir)
 	return strings.HasPrefix(r.Prefix, dir) || strings.HasPrefix(dir, r.Prefix)
 }
 

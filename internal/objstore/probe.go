@@ -233,7 +233,7 @@ var scratchKey = regexp.MustCompile(`^probe-[a-z2-7]{26}(-bad)?$`)
 
 // deleteAbandoned deletes the scratch objects that killed probes left.
 func (p *probe) deleteAbandoned(ctx context.Context) error {
-	dir := strings.TrimPrefix(p.prefix+"/", "/")
+	dir := DirPrefix(p.prefix)
 	page, err := p.s.List(ctx, dir+"probe-", "", ListOptions{})
 	if err != nil {
 		return err

@@ -93,6 +93,8 @@ func erasedBefore(e *topicreport.Erasure) string {
 	switch {
 	case e == nil:
 		return "-"
+	case !e.Scheduled.At.IsZero():
+		return human.Minute(e.Scheduled.Before) + " from " + human.Minute(e.Scheduled.At.Add(time.Minute))
 	case e.Before.IsZero():
 		return "unknown"
 	}

@@ -42,9 +42,6 @@ func Topics(w io.Writer, location string, r *topicreport.Report) error {
 			return err
 		}
 	}
-	if r.NotChecked != "" {
-		fmt.Fprintf(w, "not checked for ERASED BEFORE: %s\n", r.NotChecked)
-	}
 	for _, f := range r.Findings {
 		fmt.Fprintln(w, f)
 	}

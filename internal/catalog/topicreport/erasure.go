@@ -19,6 +19,15 @@ type Erasure struct {
 	// is zero if that is unknown.
 	Before   time.Time `json:"before,omitzero"`
 	Blockers []Blocker `json:"held_back_by"` // the earliest first
+	// Scheduled takes the place of Before if the bucket keeps deleted objects for a known time.
+	Scheduled Schedule `json:"scheduled,omitzero"`
+}
+
+// Schedule says that from the time At on, the store has no records of the segments that the logs have dropped
+// before the time Before.
+type Schedule struct {
+	Before time.Time `json:"before"`
+	At     time.Time `json:"at"`
 }
 
 // Blocker is something that keeps [Erasure.Before] from advancing.
@@ -29,33 +38,33 @@ type Blocker struct {
 	Fix    string    `json:"fix,omitempty"` // empty if it ends by itself
 }
 
+// seeManual is the fix of a blocker that only the destruction of records ends. The report must not name that
+// step, because operators also read it to get records back.
+const seeManual = "only if you want to erase these records, see docs/reference/backup.md#erasure"
+
 // blocker describes a remnant.
-func (o Options) blocker(r catalog.Remnant) Blocker {
+func blocker(r catalog.Remnant) Blocker {
 	h := Blocker{Kind: string(r.Kind), Since: r.Since.UTC()}
 	v := cmp.Or(r.Volume, &catalog.Volume{Running: true})
-	gc := "`tierfs gc --from STORE " + v.Name + "`"
 	switch {
 	case r.Kind == catalog.InEarlierUse:
-		h.Reason, h.Fix = "an earlier disk has left objects under the name "+v.Name, "`tierfs gc --from STORE --earlier "+v.Name+"`"
+		h.Reason, h.Fix = "an earlier disk has left objects under the name "+v.Name, seeManual
 	case v.Clone():
 		h.Kind = string(catalog.InCopy)
-		h.Reason, h.Fix = "the clone "+v.Name+" has the topic", "unmount it, and run "+gc
+		h.Reason, h.Fix = "the clone "+v.Name+" has the topic", seeManual
 	case !v.Running:
 		h.Kind = "unmounted"
-		h.Reason, h.Fix = "volume "+v.Name+" is not mounted", "mount it, or run "+gc
+		h.Reason, h.Fix = "volume "+v.Name+" is not mounted", seeManual
 	case r.Kind == catalog.InHistory:
 		h.Reason = "backup.history keeps removed records"
-		h.Fix = `give the topic a rule with history = "0 s", and run ` + "`tierfs reload` on all brokers"
 	case r.Kind == catalog.InRemoved:
 		h.Reason = "backup.keep_deleted keeps a deleted topic or a replica that has moved"
-		h.Fix = `set backup.keep_deleted = "0 s", and run ` + "`tierfs reload --restart` on all brokers"
 	case r.Kind == catalog.InStray:
-		h.Reason, h.Fix = "volume "+v.Name+" has a stray directory of the topic", "remove it; see docs/reference/problems.md#stray-partitions"
+		h.Reason, h.Fix = "volume "+v.Name+" has a stray directory of the topic", seeManual
 	case r.Kind == catalog.BelowStart:
-		h.Reason = "a segment that is still in the log has records below the log start offset"
-		h.Fix = "run `kafka-delete-records.sh` up to the end of that segment; if it is active, first lower segment.ms and produce a record"
+		h.Reason, h.Fix = "a segment that is still in the log has records below the log start offset", seeManual
 	case r.Kind == catalog.InCopy:
-		h.Reason, h.Fix = "an attached topic has segments that this topic has removed", "remove the records from that topic too"
+		h.Reason, h.Fix = "an attached topic has segments that this topic has removed", seeManual
 	case r.Kind == catalog.InUnknown:
 		h.Reason = "the store does not say what the objects of volume " + v.Name + " contain"
 		h.Fix = "run `tierfs check` on its broker"
@@ -66,14 +75,12 @@ func (o Options) blocker(r catalog.Remnant) Blocker {
 	default:
 		h.Reason = "the mounts have not reported later removals yet"
 	}
-	h.Fix = o.Advice.Complete(h.Fix)
 	return h
 }
 
-// findRemnants returns the remnants by the names of their topics. It adds the topics to the report of which the store
-// has nothing else, because a missing topic would look erased.
-func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options) (map[string][]catalog.Remnant, error) {
-	remnants, err := c.Remnants(ctx)
+// addGoneTopics adds the topics to the report of which the store may have only remnants, or deleted objects that
+// the bucket keeps, because a missing topic would look erased.
+func (r *Report) addGoneTopics(o Options, remnants map[string][]catalog.Remnant, keepsDeleted bool) {
 	listed := map[string]bool{tail.AnyTopic: true}
 	for _, t := range r.Topics {
 		listed[t.Name] = true
@@ -82,7 +89,7 @@ func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(remnants)), func(name string) bool {
 		return !slices.ContainsFunc(remnants[name], inCluster)
 	})
-	mayHaveAny := len(o.BucketBlockers) > 0 || slices.Contains(names, tail.AnyTopic)
+	mayHaveAny := keepsDeleted || slices.Contains(names, tail.AnyTopic)
 	if mayHaveAny && !o.Topics.HasWildcard() {
 		names = append(names, o.Topics...)
 	}
@@ -92,7 +99,6 @@ func (r *Report) findRemnants(ctx context.Context, c *catalog.Catalog, o Options
 			r.addGoneTopic(name)
 		}
 	}
-	return remnants, err
 }
 
 // mayConcern reports whether a remnant may be of a cluster. An empty id stands for any.
@@ -129,16 +135,16 @@ func dateRemnants(ctx context.Context, line clusterstate.Timeline, topics []*Top
 }
 
 // erasure sums up the remnants of a topic.
-func (o Options) erasure(t *Topic, remnants map[string][]catalog.Remnant, now time.Time) *Erasure {
-	blockers := slices.Clone(o.BucketBlockers)
+func erasure(t *Topic, remnants map[string][]catalog.Remnant, now time.Time) *Erasure {
+	var blockers []Blocker
 	for _, r := range remnants[t.Name] {
 		if r.CopyID == "" || r.CopyID != t.ID {
-			blockers = append(blockers, o.blocker(r))
+			blockers = append(blockers, blocker(r))
 		}
 	}
 	for _, r := range remnants[tail.AnyTopic] {
 		if mayConcern(r, t.Cluster) {
-			blockers = append(blockers, o.blocker(r))
+			blockers = append(blockers, blocker(r))
 		}
 	}
 	slices.SortFunc(blockers, func(a, b Blocker) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Reason, b.Reason)) })

@@ -1,6 +1,7 @@
 package topicreport_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/catalog/topicreport"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // erasureCase is a store with one replica of a topic, which has the offsets from 0 to 30 in three segments.
@@ -55,27 +56,27 @@ func TestErasedBefore(t *testing.T) {
 		kind, fix string
 	}{
 		"nothing":     {func(erasureCase) {}, lag, "unreported", ""},
-		"the history": {func(c erasureCase) { c.log.Remove(10, 5*time.Hour) }, 5 * time.Hour, "history", "tierfs reload"},
+		"the history": {func(c erasureCase) { c.log.Remove(10, 5*time.Hour) }, 5 * time.Hour, "history", ""},
 		"residue": {func(c erasureCase) {
 			c.replica.Erasure.Topics = map[string]time.Time{"orders": ago(time.Hour), "other": ago(9 * time.Hour)}
 		}, time.Hour, "pack", ""},
 		"an index of 0.9.0":      {func(c erasureCase) { c.replica.Erasure = nil }, unknown, "unknown", "tierfs check"},
 		"an unnamed upload":      {erasureCase.abandonFirst, 30*time.Hour + lag, "deleting", ""},
 		"with recovery points":   {func(c erasureCase) { c.abandonFirst(); c.startMoved(10) }, 4*time.Hour + lag, "deleting", ""},
-		"DeleteRecords":          {func(c erasureCase) { *c.start = 5 }, unknown, "below_start", "kafka-delete-records.sh"},
+		"DeleteRecords":          {func(c erasureCase) { *c.start = 5 }, unknown, "below_start", "#erasure"},
 		"DeleteRecords, a point": {func(c erasureCase) { *c.start = 5; c.startMoved(5) }, 4*time.Hour + lag, "below_start", ""},
 		"a volume that is not mounted": {func(c erasureCase) {
 			other := c.Replica("b", 2, time.Hour)
 			other.Log("orders-0").Upload(0, 10, 30).Remove(10, 48*time.Hour)
 			other.PutManifests()
-		}, 48 * time.Hour, "unmounted", "`tierfs gc --from s3://b/p b`"},
+		}, 48 * time.Hour, "unmounted", "#erasure"},
 		"an attached copy": {func(c erasureCase) {
 			other := c.Replica("b", 2, 0)
 			other.Topic = "copy"
 			other.Log("orders-0").Attach(c.log, 1)
 			other.PutManifests()
 			c.abandonFirst()
-		}, 30*time.Hour + lag, "copy", "that topic too"},
+		}, 30*time.Hour + lag, "copy", "#erasure"},
 		"a pack that no index knows": {func(c erasureCase) {
 			key := tail.Location{Dir: bucket.JoinKey(catalogtest.Prefix, "a"), ID: 7}.PackKey(1)
 			c.Object(key, []byte("records"), nil)
@@ -92,7 +93,7 @@ func TestErasedBefore(t *testing.T) {
 			c.log.Start = max(c.log.Start, *c.start)
 			c.replica.Backup()
 
-			_, r := list(t, c.Store, topicreport.Options{History: true, Advice: human.Advice{Store: "s3://b/p"}})
+			_, r := list(t, c.Store, topicreport.Options{History: true})
 			i := slices.IndexFunc(r.Topics, func(t topicreport.Topic) bool { return t.ID == catalogtest.TopicID })
 			e := r.Topics[i].History.Erasure
 			isRight := e.Before.Sub(ago(tc.age)).Abs() < time.Minute || (tc.age == unknown && e.Before.IsZero())
@@ -117,12 +118,14 @@ func TestTopicIsListedUntilItIsErased(t *testing.T) {
 		t.Fatalf("the topics are %+v", r.Topics)
 	}
 
-	o.BucketBlockers = []topicreport.Blocker{{Kind: "bucket", Reason: "versioning"}}
+	o.KeepsDeleted = func(context.Context) ([]objstore.Kept, error) {
+		return []objstore.Kept{{What: objstore.NoncurrentVersions}}, nil
+	}
 	_, r = list(t, b.Store, o)
 	if len(r.Topics) != 2 {
 		t.Fatalf("with versioning, the topics are %+v", r.Topics)
 	}
-	if e := r.Topics[1].History.Erasure; !e.Before.IsZero() || !slices.Equal(e.Blockers, o.BucketBlockers) {
+	if e := r.Topics[1].History.Erasure; !e.Before.IsZero() || len(e.Blockers) != 1 || e.Blockers[0].Kind != "bucket" {
 		t.Errorf("the erasure is %+v", e)
 	}
 }

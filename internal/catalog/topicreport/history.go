@@ -80,10 +80,13 @@ func newestLogs(ctx context.Context, c *catalog.Catalog, topics []catalog.Topic)
 // addHistory sets the history of the report's topics, whose logs are read.
 func (r *Report) addHistory(ctx context.Context, c *catalog.Catalog, o Options) error {
 	began := cmp.Or(o.Now, time.Now())
-	remnants, err := r.findRemnants(ctx, c, o)
+	remnants, err := c.Remnants(ctx)
 	if err != nil {
 		return err
 	}
+	kept := r.checkBucket(ctx, o) // only now, so that it covers the objects that were deleted during the search
+	r.addGoneTopics(o, remnants, len(kept.blockers) > 0)
+
 	clusters := map[string][]*Topic{}
 	for i := range r.Topics {
 		t := &r.Topics[i]
@@ -107,7 +110,8 @@ func (r *Report) addHistory(ctx context.Context, c *catalog.Catalog, o Options) 
 	}
 	for i := range r.Topics {
 		if t := &r.Topics[i]; t.Clone == "" && t.Volume == "" {
-			t.History.Erasure = o.erasure(t, remnants, began.Add(-catalog.ReportingLag))
+			t.History.Erasure = erasure(t, remnants, began.Add(-catalog.ReportingLag))
+			kept.holdBack(t.History.Erasure)
 		}
 	}
 	return nil

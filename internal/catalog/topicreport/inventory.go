@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // ErrGeneric means that no volume belongs to Kafka or Iggy.
@@ -37,8 +38,8 @@ type Options struct {
 	// Advice has the arguments for the commands in it. Its brokers default to those of the newest point.
 	History bool
 	Advice  human.Advice
-	// BucketBlockers are the settings of the bucket that keep deleted objects, for [History.Erasure].
-	BucketBlockers []Blocker
+	// KeepsDeleted returns what the bucket keeps of deleted objects, for [History.Erasure]. It may be nil.
+	KeepsDeleted func(context.Context) ([]objstore.Kept, error)
 	// Price replaces the prices that the mounts have published, unless it is unknown.
 	Price Price
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
@@ -50,7 +51,7 @@ type Report struct {
 	Topics []Topic `json:"topics"`
 	// Findings concern no single partition of the listed topics.
 	Findings []catalog.Finding `json:"findings"`
-	// NotChecked names the settings of the bucket that [History.Erasure] does not account for.
+	// NotChecked names the setting of the bucket that could not be read, so that [History.Erasure] is unknown.
 	NotChecked string `json:"not_checked,omitempty"`
 
 	// Clusters has the sorted ids of all clusters in the store, and Names has the sorted names of all

@@ -77,15 +77,23 @@ func probe(ctx context.Context, c *config.Config) (_ ProbeResult, err error) {
 	return r, nil
 }
 
-// KeepsDeleted is [objstore.Service.KeepsDeleted] for the store of the settings.
-func KeepsDeleted(ctx context.Context, c *config.Config) (_ []objstore.KeepingSetting, err error) {
+// KeepsDeleted is [objstore.Service.KeepsDeleted] for the volumes and the shared segments of the
+// settings' store.
+func KeepsDeleted(ctx context.Context, c *config.Config) (_ []objstore.Kept, err error) {
 	bare, _, err := Open(ctx, c, ReadOnly, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, Close(bare)) }()
-	if k, ok := backendOf(bare).(objstore.Service); ok {
-		return k.KeepsDeleted(ctx)
+	service, ok := backendOf(bare).(objstore.Service)
+	if !ok {
+		return nil, nil
 	}
-	return nil, nil
+
+	kept, err := service.KeepsDeleted(ctx, c.Store.Prefix)
+	if err != nil || c.Store.SharePrefix == "" || c.Store.SharePrefix == c.Store.Prefix {
+		return kept, err
+	}
+	shared, err := service.KeepsDeleted(ctx, bucket.JoinKey(c.Store.SharePrefix, bucket.SharedDir))
+	return append(kept, shared...), err
 }

@@ -2,7 +2,6 @@ package azure
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -74,19 +73,6 @@ func properties[O, R any](ctx context.Context, s *Store, get func(context.Contex
 		return s.failure(ctx, "inspect", "", err)
 	})
 	return resp, err
-}
-
-// KeepsDeleted implements objstore.Service.
-func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
-	service, err := properties(ctx, s, s.account.GetProperties)
-	if err != nil {
-		return nil, fmt.Errorf("the account's blob versioning and soft delete: %w", err)
-	}
-	if value(value(service.DeleteRetentionPolicy).Enabled) {
-		fix := "run `az storage account blob-service-properties update --account-name ACCOUNT --enable-delete-retention false`, and wait for its duration"
-		settings = append(settings, objstore.KeepingSetting{Name: "soft delete", Fix: fix})
-	}
-	return settings, errors.New("the account's blob versioning, which only a write reveals")
 }
 
 // PermissionName implements objstore.Service with the data actions of Azure's roles. The

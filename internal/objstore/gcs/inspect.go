@@ -95,8 +95,7 @@ func (s *Store) LifecycleRules(ctx context.Context) ([]objstore.LifecycleRule, e
 func harmful(all []lifecycleRule) (rules []objstore.LifecycleRule) {
 	for i, rule := range all {
 		c := rule.Condition
-		customTime := c.DaysSinceCustomTime > 0 || c.CustomTimeBefore != "" // tierfs sets none
-		if rule.Action.Type != "Delete" || onlyNoncurrent(rule) || customTime {
+		if rule.Action.Type != "Delete" || onlyNoncurrent(rule) || needsCustomTime(rule) {
 			continue
 		}
 		r := objstore.LifecycleRule{Name: strconv.Itoa(i + 1), After: objstore.Days(value(c.Age)), Conditional: conditional(rule)}
@@ -106,6 +105,12 @@ func harmful(all []lifecycleRule) (rules []objstore.LifecycleRule) {
 		}
 	}
 	return rules
+}
+
+// needsCustomTime reports whether a rule matches only objects with a custom time, which tierfs
+// never sets.
+func needsCustomTime(rule lifecycleRule) bool {
+	return rule.Condition.DaysSinceCustomTime > 0 || rule.Condition.CustomTimeBefore != ""
 }
 
 func onlyNoncurrent(rule lifecycleRule) bool {
@@ -131,24 +136,9 @@ func prefixesOf(rule lifecycleRule) []string {
 // directory prefix. A deleted segment has no newer versions.
 func deletesVersions(rule lifecycleRule, prefix string) bool {
 	covers := func(rulePrefix string) bool { return strings.HasPrefix(prefix+"/", rulePrefix) }
-	return rule.Action.Type == "Delete" && onlyNoncurrent(rule) && rule.Condition.NumNewerVersions == 0 &&
-		!conditional(rule) && slices.ContainsFunc(prefixesOf(rule), covers)
-}
-
-// KeepsDeleted implements objstore.Service.
-func (s *Store) KeepsDeleted(ctx context.Context) (settings []objstore.KeepingSetting, err error) {
-	b, err := s.bucket(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("the bucket's versioning and soft delete: %w", err)
-	}
-	update := "run `gcloud storage buckets update gs://" + b.Name
-	if value(b.Versioning).Enabled {
-		settings = append(settings, objstore.KeepingSetting{Name: "versioning", Fix: update + " --no-versioning`, and delete the noncurrent versions"})
-	}
-	if value(b.SoftDeletePolicy).RetentionDurationSeconds > 0 {
-		settings = append(settings, objstore.KeepingSetting{Name: "soft delete", Fix: update + " --clear-soft-delete`, and wait for its duration"})
-	}
-	return settings, nil
+	c := rule.Condition
+	sparesSome := conditional(rule) || needsCustomTime(rule) || value(c.IsLive) || c.NumNewerVersions > 0 || c.NoncurrentTimeBefore != ""
+	return rule.Action.Type == "Delete" && onlyNoncurrent(rule) && !sparesSome && slices.ContainsFunc(prefixesOf(rule), covers)
 }
 
 // PermissionName implements objstore.Service with the permissions of Google's roles.

@@ -38,9 +38,8 @@ func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []
 		}
 	}
 
-	lockRequest := &s3.GetObjectLockConfigurationInput{Bucket: &s.cfg.Bucket}
-	if l, err := bucketSetting(ctx, s, s.get.GetObjectLockConfiguration, lockRequest); err == nil &&
-		l.ObjectLockConfiguration != nil && l.ObjectLockConfiguration.Rule != nil {
+	locked, _ := s.defaultRetention(ctx) // the probe has shown that it can delete
+	if locked > 0 {
 		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
 	}
 	tiers, _ := s.archiveTiers(ctx, rules) // the probe gets the error from LifecycleRules
@@ -52,16 +51,24 @@ func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []
 	return warnings, unread
 }
 
-// unreadSetting says why the request for a setting has failed. It returns nil if the request has
+// settingError says why the request for a setting has failed. It returns nil if the request has
 // succeeded, or if the store does not have such a setting.
-func unreadSetting(name, permission string, err error) []string {
+func settingError(name, permission string, err error) error {
 	if err == nil || errors.Is(err, objstore.ErrUnsupported) {
 		return nil
 	}
 	if r, _ := errors.AsType[refusal](err); r.code == "AccessDenied" {
 		err = fmt.Errorf("%w: the credentials lack %s", objstore.ErrAuth, permission)
 	}
-	return []string{fmt.Sprintf("the bucket's %s: %v", name, err)}
+	return fmt.Errorf("the bucket's %s: %w", name, err)
+}
+
+// unreadSetting is [settingError] as a line of [Store.Inspect].
+func unreadSetting(name, permission string, err error) []string {
+	if err := settingError(name, permission, err); err != nil {
+		return []string{err.Error()}
+	}
+	return nil
 }
 
 // covering returns the rules that match every object in the directory prefix.
@@ -75,24 +82,21 @@ func covering(rules []types.LifecycleRule, prefix string) []types.LifecycleRule 
 // versioningWarnings returns the warnings about a versioned bucket that its rules do not settle.
 // unread is why the rules could not be read, or nil.
 func versioningWarnings(rules []types.LifecycleRule, unread error, seaweedFS bool) (warnings []string) {
-	var expiresVersions, expiresMarkers bool
+	settled := slices.ContainsFunc(rules, expiresVersions)
+	var expiresMarkers bool
 	for _, rule := range rules {
-		// A rule that keeps a number of versions keeps the only version of each deleted segment.
-		if e := rule.NoncurrentVersionExpiration; e != nil && aws.ToInt32(e.NewerNoncurrentVersions) == 0 {
-			expiresVersions = true
-		}
 		if e := rule.Expiration; e != nil && aws.ToBool(e.ExpiredObjectDeleteMarker) {
 			expiresMarkers = true
 		}
 	}
-	if !expiresVersions {
+	if !settled {
 		warning := "the bucket is versioned: deleted objects are billed until a lifecycle rule expires noncurrent versions"
 		if unread != nil {
 			warning += " (tierfs cannot see whether there is such a rule: " + unread.Error() + ")"
 		}
 		warnings = append(warnings, warning)
 	}
-	if seaweedFS && !(expiresVersions && expiresMarkers) {
+	if seaweedFS && !(settled && expiresMarkers) {
 		warnings = append(warnings, "SeaweedFS omits objects from the listing of a directory in which 65,000 delete markers "+
 			"and objects have accumulated: use a bucket without versioning, or add a lifecycle rule that expires noncurrent versions and delete markers")
 	}
@@ -114,23 +118,6 @@ func bucketSetting[In, Out any](ctx context.Context, s *Store, get func(context.
 
 // isArchive reports whether objects in a class must be restored before they can be read.
 func isArchive[Class ~string](c Class) bool { return c == "GLACIER" || c == "DEEP_ARCHIVE" }
-
-// KeepsDeleted implements objstore.Service.
-func (s *Store) KeepsDeleted(ctx context.Context) ([]objstore.KeepingSetting, error) {
-	v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket})
-	switch {
-	case errors.Is(err, objstore.ErrUnsupported):
-	case err != nil:
-		return nil, fmt.Errorf("the bucket's versioning, which needs s3:GetBucketVersioning: %w", err)
-	case v.Status == types.BucketVersioningStatusSuspended:
-		return nil, errors.New("the noncurrent versions from before the bucket's versioning was suspended")
-	case v.Status == types.BucketVersioningStatusEnabled:
-		fix := "run `aws s3api put-bucket-versioning --bucket " + s.cfg.Bucket + " --versioning-configuration Status=Suspended`, " +
-			"and expire the noncurrent versions with a lifecycle rule"
-		return []objstore.KeepingSetting{{Name: "versioning", Fix: fix}}, nil
-	}
-	return nil, nil
-}
 
 // PermissionName implements objstore.Service with the IAM action names, which most other stores
 // use in their policies too.

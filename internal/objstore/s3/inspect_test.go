@@ -91,14 +91,3 @@ func TestInspect(t *testing.T) {
 		})
 	}
 }
-
-func TestKeepsDeleted(t *testing.T) {
-	for status, want := range map[string]struct{ keeps, unchecked bool }{"": {}, "Enabled": {keeps: true}, "Suspended": {unchecked: true}} {
-		srv := httptest.NewServer(settings{"versioning": "<VersioningConfiguration><Status>" + status + "</Status></VersioningConfiguration>"})
-		defer srv.Close()
-		got, err := open(t, location.S3{Bucket: "b", Endpoint: srv.URL, AccessKey: "a", SecretKey: "s"}).KeepsDeleted(t.Context())
-		if (len(got) > 0) != want.keeps || (err != nil) != want.unchecked {
-			t.Errorf("%q: got %v, %v", status, got, err)
-		}
-	}
-}

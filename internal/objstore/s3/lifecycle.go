@@ -58,20 +58,25 @@ func (s *Store) enabledRules(ctx context.Context) (rules []types.LifecycleRule, 
 func scopeOf(rule types.LifecycleRule) objstore.LifecycleRule {
 	//lint:ignore SA1019 rules that were made long ago have their prefix here
 	scope := objstore.LifecycleRule{Name: ruleName(aws.ToString(rule.ID)), Prefix: aws.ToString(rule.Prefix)}
-	f := rule.Filter
-	if f == nil {
-		return scope
-	}
-	and := f.And
-	if and == nil {
-		and = &types.LifecycleRuleAndOperator{Prefix: f.Prefix, ObjectSizeGreaterThan: f.ObjectSizeGreaterThan, ObjectSizeLessThan: f.ObjectSizeLessThan}
-	}
+	and := filterOf(rule)
 	if and.Prefix != nil {
 		scope.Prefix = *and.Prefix
 	}
 	// A low minimum size is common, and spares no ordinary segment.
 	scope.Conditional = aws.ToInt64(and.ObjectSizeLessThan) > 0 || aws.ToInt64(and.ObjectSizeGreaterThan) > 1<<20
 	return scope
+}
+
+// filterOf returns the conditions of a rule on an object's key and size.
+func filterOf(rule types.LifecycleRule) types.LifecycleRuleAndOperator {
+	switch f := rule.Filter; {
+	case f == nil:
+		return types.LifecycleRuleAndOperator{}
+	case f.And != nil:
+		return *f.And
+	default:
+		return types.LifecycleRuleAndOperator{Prefix: f.Prefix, ObjectSizeGreaterThan: f.ObjectSizeGreaterThan, ObjectSizeLessThan: f.ObjectSizeLessThan}
+	}
 }
 
 func ruleName(id string) string {

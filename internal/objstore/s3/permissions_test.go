@@ -20,7 +20,8 @@ func policy(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	var actions []string
-	for _, m := range regexp.MustCompile(`"(s3:[A-Za-z]+)"`).FindAllStringSubmatch(string(text), -1) {
+	minimum, _, _ := strings.Cut(string(text), "For the bucket's configuration, add")
+	for _, m := range regexp.MustCompile(`"(s3:[A-Za-z]+)"`).FindAllStringSubmatch(minimum, -1) {
 		actions = append(actions, m[1])
 	}
 	return actions

@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/tierfs/tierfs/internal/objstore"
 )
 
 // isReplicated reports whether a replication rule copies objects of the directory prefix.
@@ -20,7 +22,7 @@ func (s *Store) isReplicated(ctx context.Context, prefix string) (bool, error) {
 		return false, err
 	}
 
-	dir := strings.TrimPrefix(prefix+"/", "/")
+	dir := objstore.DirPrefix(prefix)
 	for _, rule := range out.ReplicationConfiguration.Rules {
 		scope, tagged := replicationFilter(rule)
 		overlaps := strings.HasPrefix(dir, scope) || strings.HasPrefix(scope, dir)
