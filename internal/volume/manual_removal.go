@@ -36,7 +36,7 @@ const maxResumed = 100
 func (ns *Namespace) beforeManualRemoval(d Dir, name string) {
 	start, isSegment := backing.SegmentBaseOffset(name)
 	if p := ns.table.loadedPartition(d.Handle); p != nil && isSegment {
-		p.noteNameless(start)
+		p.noteUnlinked(start)
 	}
 	ns.keepAsRemoved(d, name)
 }
@@ -65,8 +65,8 @@ func (ns *Namespace) keepAsRemoved(d Dir, name string) {
 	}
 }
 
-// noteNameless is called before a segment loses its name.
-func (p *Partition) noteNameless(start uint64) {
+// noteUnlinked is called before a segment loses its name.
+func (p *Partition) noteUnlinked(start uint64) {
 	p.table.mu.RLock()
 	var e segmentEntry
 	if i, ok := p.segments.find(start); ok {
@@ -79,17 +79,17 @@ func (p *Partition) noteNameless(start uint64) {
 
 	p.table.mu.Lock()
 	defer p.table.mu.Unlock()
-	p.nameless = slices.DeleteFunc(p.nameless, func(other segmentEntry) bool { return other.start == start || !other.file.Writable() })
-	p.nameless = append(p.nameless, e)
+	p.unlinked = slices.DeleteFunc(p.unlinked, func(other segmentEntry) bool { return other.start == start || !other.file.Writable() })
+	p.unlinked = append(p.unlinked, e)
 }
 
-// Nameless returns the segments without an upload that an operator has removed, and that the broker still has
-// open. The broker serves their records, and appends to the last one, until it restarts. Only File and Start are
-// valid. A takeover forgets them.
-func (p *Partition) Nameless() (segments []Segment) {
+// OpenButUnlinked returns the segments without an upload that an operator has removed, and that the
+// broker still has open. The broker serves their records, and appends to the last one, until it
+// restarts. Only File and Start are valid. A takeover forgets them.
+func (p *Partition) OpenButUnlinked() (segments []Segment) {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
-	for _, e := range p.nameless {
+	for _, e := range p.unlinked {
 		i, hasName := p.segments.find(e.start)
 		isBack := hasName && p.segments.entries[i].file == e.file
 		if e.file.Writable() && !isBack {

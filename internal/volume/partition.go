@@ -45,7 +45,7 @@ type Partition struct {
 	holeMarkers     map[uint64]struct{} // the holes whose marker the scan has kept
 	removed         removedSegments
 	removedAt       time.Time      // of the last manual removal that this process has seen
-	nameless        []segmentEntry // see [Partition.Nameless]
+	unlinked        []segmentEntry // see [Partition.OpenButUnlinked]
 	cleaner         cleanerState
 }
 

@@ -154,8 +154,8 @@ func (p *packer) readSegment(ctx context.Context, s *stretch, l *Log, i int, wan
 		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments), compacted: l.Compacted,
 		want: span{want.from, min(want.next, l.segmentEnd(i))}, piece: tail.Piece{From: want.from},
 	}
-	if l.Segments[i].Nameless {
-		r.namelessIn = l
+	if l.Segments[i].Unlinked {
+		r.unlinkedIn = l
 	}
 	r.seek(r.base, want.from, s.rep.last)
 	complete, err := r.copyFlushed(ctx)
@@ -177,7 +177,7 @@ type segmentReader struct {
 	want    span
 
 	sealed, compacted bool
-	namelessIn        *Log // nil unless the segment is [Segment.Nameless]
+	unlinkedIn        *Log // nil unless the segment is [Segment.Unlinked]
 
 	piece tail.Piece // the one that is being written
 	start int64      // its position in the segment
@@ -193,7 +193,7 @@ func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err err
 		if err == nil || ctx.Err() != nil {
 			return complete, err
 		}
-		if r.namelessIn != nil {
+		if r.unlinkedIn != nil {
 			return false, fmt.Errorf("an operator has removed the segment, and its records cannot be read now: %w", err)
 		}
 		if failed := r.file.Flush(ctx, wait); failed != nil {
@@ -237,7 +237,7 @@ func (r *segmentReader) copy(ctx context.Context) (complete bool, err error) {
 			return false, err
 		case b.Last >= r.want.next:
 			return b.Base >= r.want.next, nil
-		case r.namelessIn != nil && r.namelessIn.Epochs.At(b.Last) > b.epoch():
+		case r.unlinkedIn != nil && r.unlinkedIn.Epochs.At(b.Last) > b.epoch():
 			return false, errChanged
 		case b.Last >= r.want.from:
 			r.write(ctx, b)

@@ -53,20 +53,20 @@ func TestMissingDirectoryIsReportedInSecondRound(t *testing.T) {
 	}
 }
 
-// namelessLog is a volume whose segments an operator has removed.
-type namelessLog struct{ *backuptest.Volume }
+// unlinkedLog is a volume whose segments an operator has removed.
+type unlinkedLog struct{ *backuptest.Volume }
 
-func (v namelessLog) Logs() ([]backup.Log, error) {
+func (v unlinkedLog) Logs() ([]backup.Log, error) {
 	logs, err := v.Volume.Logs()
-	logs[0].Segments[0].Nameless = true
+	logs[0].Segments[0].Unlinked = true
 	return logs, err
 }
 
 // A follower that truncates its log keeps a removed segment open for a minute, and a new leader uses its offsets.
-func TestDiscardedNamelessSegmentIsNotStored(t *testing.T) {
+func TestDiscardedUnlinkedSegmentIsNotStored(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	w.restart(n, func(o *backup.Options) { o.Volume = namelessLog{n.Volume} })
+	w.restart(n, func(o *backup.Options) { o.Volume = unlinkedLog{n.Volume} })
 	w.run(1)
 
 	w.commit(10)

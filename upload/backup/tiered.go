@@ -189,8 +189,8 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 		return errors.New(status.ReasonHiddenFile)
 	}
 	named, incomplete := p.SegmentsInSwap()
-	nameless := p.Nameless()
-	all, firstNameless := withNameless(named, nameless)
+	unlinked := p.OpenButUnlinked()
+	all, firstUnlinked := withUnlinked(named, unlinked)
 	if len(all) == 0 {
 		return nil
 	}
@@ -222,7 +222,7 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 	} else if rest := p.NotUploaded(); len(rest) > 0 {
 		l.Uploaded = rest[0].Start
 	}
-	l.Uploaded = max(min(l.Uploaded, active, firstNameless), lowest)
+	l.Uploaded = max(min(l.Uploaded, active, firstUnlinked), lowest)
 	// Only a manifest says which uploads belong to a compacted log.
 	findable := !t.unlisted && !l.Compacted
 	first := sort.Search(len(all), func(i int) bool { return all[i].Start > l.Uploaded }) - 1
@@ -230,27 +230,27 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 		local := s.State == volume.Local || s.State == volume.Uploaded
 		l.Segments = append(l.Segments, Segment{
 			Base: s.Start, Uploaded: !local || (s.State == volume.Uploaded && findable),
-			Nameless: slices.ContainsFunc(nameless, func(other volume.Segment) bool { return other.File == s.File }),
+			Unlinked: slices.ContainsFunc(unlinked, func(other volume.Segment) bool { return other.File == s.File }),
 			Open:     func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
-			Queued:   func() bool { return !l.Compacted && s.Start < firstNameless && s.Next <= l.Watermark && t.queued(s) },
+			Queued:   func() bool { return !l.Compacted && s.Start < firstUnlinked && s.Next <= l.Watermark && t.queued(s) },
 		})
 	}
 	return nil
 }
 
-// withNameless returns the segments that the broker uses, and the lowest base offset of those that have lost
+// withUnlinked returns the segments that the broker uses, and the lowest base offset of those that have lost
 // their name, or the maximum. No upload will have their records, so they stay in the tail.
-func withNameless(named, nameless []volume.Segment) (all []volume.Segment, first uint64) {
+func withUnlinked(named, unlinked []volume.Segment) (all []volume.Segment, first uint64) {
 	first = math.MaxUint64
-	if len(nameless) == 0 {
+	if len(unlinked) == 0 {
 		return named, first
 	}
-	for _, s := range nameless {
+	for _, s := range unlinked {
 		first = min(first, s.Start)
 	}
 
-	// If another file has taken a name, the broker still uses the nameless one.
-	all = slices.Concat(nameless, named)
+	// If another file has taken a name, the broker still uses the unlinked one.
+	all = slices.Concat(unlinked, named)
 	slices.SortStableFunc(all, func(a, b volume.Segment) int { return cmp.Compare(a.Start, b.Start) })
 	all = slices.CompactFunc(all, func(a, b volume.Segment) bool { return a.Start == b.Start })
 

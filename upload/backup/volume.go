@@ -108,9 +108,9 @@ type RemovedSegment struct {
 type Segment struct {
 	Base     uint64
 	Uploaded bool // the store has the segment, so it is not a part of the tail
-	// Nameless is set if an operator has removed the file, and the broker still has it open. tierfs cannot see
+	// Unlinked is set if an operator has removed the file, and the broker still has it open. tierfs cannot see
 	// whether the broker has discarded such a segment since, or ask the kernel to flush it.
-	Nameless bool
+	Unlinked bool
 	Open     func(ctx context.Context) (File, error)
 	// Queued reports whether the segment is not in memory, and its upload only waits for the disk. A
 	// second read by the backup would then halve the rate of both. Queued may be nil.
