@@ -170,11 +170,15 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 	}
 	for _, rec := range manifest.Records {
 		s := cb.segments.of(rec)
-		switch {
-		case rec.End < cb.Start || rec.Start >= manifest.Next:
+		if rec.End < cb.Start || rec.Start >= manifest.Next {
 			continue
-		case !cb.lineage.MayHave(s.epoch, s.End):
+		}
+		if !cb.lineage.MayHave(s.epoch, s.End) {
 			return g
+		}
+
+		cb.skipTo(g, s.Start)
+		switch {
 		case cb.usable(s):
 			g.segments = append(g.segments, s)
 		case len(s.Copies) > 0:
@@ -192,9 +196,21 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 	if manifest.Next < g.next || divergesAtEnd {
 		return g
 	}
-	g.next = manifest.Next
+	cb.skipTo(g, manifest.Next)
 	cb.snapshots.add(manifest)
 	return g
+}
+
+// skipTo advances a generation over offsets that its manifest skips. Those that its cleaner has not
+// reached are a hole if a replica has found that its disk has lost records there.
+func (cb *chainBuilder) skipTo(g *generation, next uint64) {
+	if g.cleaning.idle {
+		from := max(g.next, g.by.manifest.Cleaner.Offset)
+		if from < next && cb.hasOnlyCopyIn(hole{from, next - 1}) {
+			g.holes = append(g.holes, hole{from, next - 1})
+		}
+	}
+	g.next = max(g.next, next)
 }
 
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments

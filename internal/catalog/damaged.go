@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
+	"github.com/tierfs/tierfs/internal/bucket/tail"
 )
 
 // A manifest lists a segment that was damaged on the disk like any other: as empty, as an upload that
@@ -56,6 +57,17 @@ func (cb *chainBuilder) findCompactedDamage() {
 	}
 	pieces := slices.DeleteFunc(cb.usableParts(), func(p *part) bool { return p.segment != nil })
 	dropReplaceable(unverified, pieces)
+}
+
+// hasOnlyCopyIn reports whether a replica has kept a piece within some offsets, although its uploads have
+// passed them. It does so only if no verified upload has the piece's records.
+func (cb *chainBuilder) hasOnlyCopyIn(h hole) bool {
+	return slices.ContainsFunc(cb.tails, func(t *tailReplica) bool {
+		return slices.ContainsFunc(t.Pieces, func(p tail.Piece) bool {
+			isWithin := h.from <= p.From && p.Next <= h.to+1
+			return isWithin && p.Next <= t.Uploaded && cb.lineage.MayHave(p.Epoch, p.Next-1)
+		})
+	})
 }
 
 func (cb *chainBuilder) unverifiedSegments() (unverified []*Segment) {

@@ -58,6 +58,14 @@ func (d *Damage) Missing() (all []Missing) {
 	return all
 }
 
+// MissingStarts returns the ascending base offsets of the partition's missing segments.
+func (p *Partition) MissingStarts() (starts []uint64) {
+	for _, e := range p.table.damage.missing.in(p.dir) {
+		starts = append(starts, e.rec.Start)
+	}
+	return starts
+}
+
 // symlinkedSegments returns the ascending base offsets of the missing segments whose name a symlink has.
 // Kafka follows such a link, so its log still has that segment.
 func (p *Partition) symlinkedSegments(entries []missingEntry) (starts []uint64) {

@@ -19,7 +19,14 @@ import (
 // last offset tells, because a piece may begin before its first batch.
 func (r *replica) isOnlyCopy(p tail.Piece) bool {
 	hasLast := func(u Range) bool { return u.From < p.Next && p.Next <= u.Next }
-	return p.Next > r.expiredBelow && slices.ContainsFunc(r.log.Unverified, hasLast)
+	return p.Next > r.expiredBelow && (slices.ContainsFunc(r.log.Unverified, hasLast) || r.log.skips(p))
+}
+
+// skips reports whether a compacted log lacks all offsets of a piece, although its cleaner has not
+// reached them. Cleaned is exact only with a history.
+func (l *Log) skips(p tail.Piece) bool {
+	encloses := func(u Range) bool { return u.From <= p.From && p.Next <= u.Next }
+	return l.KeepsHistory && p.From >= l.Cleaned && slices.ContainsFunc(l.Skipped, encloses)
 }
 
 // hasDamagedSegment reports whether the volume's manifest lists a segment that has lost records.

@@ -235,7 +235,23 @@ func (t *Tiered) addSegments(l *Log, p *volume.Partition) error {
 			Queued:   func() bool { return !l.Compacted && s.Start < firstUnlinked && s.Next <= l.Watermark && t.queued(s) },
 		})
 	}
+	if l.Compacted {
+		l.addMissing(p.MissingStarts())
+	}
 	return nil
+}
+
+// addMissing inserts the uploaded segments that an operator has removed from between the others. A
+// piece of the preceding segment would otherwise claim their offsets, as if the log cleaner had
+// removed the records.
+func (l *Log) addMissing(starts []uint64) {
+	gone := func(context.Context) (File, error) { return nil, fs.ErrNotExist }
+	for _, start := range starts {
+		i := l.segmentOf(start)
+		if i >= 0 && i+1 < len(l.Segments) && l.Segments[i].Base != start {
+			l.Segments = slices.Insert(l.Segments, i+1, Segment{Base: start, Uploaded: true, Open: gone})
+		}
+	}
 }
 
 // withUnlinked returns the segments that the broker uses, and the lowest base offset of those that have lost

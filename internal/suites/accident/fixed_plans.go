@@ -27,6 +27,7 @@ func FixedPlans() []Plan {
 		accidentPlan(1, noBackup, "rename and create", "segment", uploaded, running, noRestart),
 		onCompacted(accidentPlan(1, noBackup, "rename and create", "segment", uploaded, unmounted, cleanRestart)),
 		onCompacted(accidentPlan(1, withBackup, "flip a bit of a record", "segment", sealed, running, noRestart)),
+		onCompacted(accidentPlan(1, withBackup, "rm", "segment", sealed, running, cleanRestart)),
 		withSequel(deletedAtOnce, accidentPlan(1, withBackup, "rm", "leader-epoch-checkpoint", uploaded, stopped, cleanRestart)),
 		withSequel(deletedLater, accidentPlan(1, withBackup, "rm", "leader-epoch-checkpoint", uploaded, stopped, cleanRestart)),
 

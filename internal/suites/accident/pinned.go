@@ -16,18 +16,6 @@ type knownFault struct {
 
 var knownFaults = []knownFault{
 	{
-		cause: "a reader takes a segment that a compacted log has lost for the log cleaner's work",
-		plans: map[string][]violation{
-			"cp a segment over it: segment: unmounted: killed and recovering all segments":      {silent},
-			"encrypt and rename: segment: unmounted: killed":                                    {silent},
-			"encrypt to a new file: segment: unmounted: killed and recovering all segments":     {silent},
-			"symlink in its place: segment: broker running: killed and recovering all segments": {silent},
-			"symlink in its place: segment: broker stopped: killed and recovering all segments": {silent},
-			"symlink in its place: segment: broker stopped: clean restart":                      {silent},
-			"mkdir in its place: segment: broker running: clean restart":                        {silent},
-		},
-	},
-	{
 		cause: "a broker that has started without its segments counts as having raised the log start",
 		plans: map[string][]violation{
 			"symlink in its place: all segments: unmounted: clean restart":                                    {startsLate},
