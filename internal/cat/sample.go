@@ -5,20 +5,25 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // maxSampledBatch is the size in bytes of the largest batch that [SampleKeys] decodes.
 const maxSampledBatch = 16 << 20
 
-var errSampled = errors.New("the sample is complete")
+// ErrUndecodable matches the error of [SampleKeys] at a batch that is malformed or too large.
+var ErrUndecodable = errors.New("a batch cannot be decoded")
 
-// SampleKeys returns the keys of up to n records of a Kafka log. It stops early at a batch that it
-// cannot decode. The keys only show what kind of topic it is: they are not verified, and may belong to
-// removed or aborted records.
+var errSampled = errors.New("the sample has ended")
+
+// SampleKeys returns the keys of up to n records of a Kafka log. After an error, it returns those
+// that it has read. The keys only show what kind of topic it is: they are not verified, and may
+// belong to removed or aborted records.
 func SampleKeys(ctx context.Context, l *catalog.Reader, n int) ([][]byte, error) {
 	f, err := newInflater(maxSampledBatch)
 	if err != nil {
@@ -30,7 +35,7 @@ func SampleKeys(ctx context.Context, l *catalog.Reader, n int) ([][]byte, error)
 		err = l.Read(ctx, l.Segments[i], s.readSegment)
 	}
 	if errors.Is(err, errSampled) {
-		err = nil
+		err = s.undecodable
 	}
 	return s.keys, err
 }
@@ -39,6 +44,17 @@ type keySample struct {
 	*inflater
 	size int
 	keys [][]byte
+	// undecodable is kept from the log's reader, which would take it for a damaged copy.
+	undecodable error
+}
+
+// giveUp ends the sample at a batch that cannot be decoded.
+func (s *keySample) giveUp(reason error) error {
+	if errors.As(reason, new(tooLargeError)) { // its advice is for cat
+		reason = fmt.Errorf("it has more than %s", human.Size(maxSampledBatch))
+	}
+	s.undecodable = fmt.Errorf("%w: %w", ErrUndecodable, reason)
+	return errSampled
 }
 
 // Write adds the keys of one whole batch.
@@ -50,10 +66,10 @@ func (s *keySample) Write(batch []byte) (int, error) {
 		}
 		return nil
 	})
-	if err != nil {
-		return 0, errSampled
+	if err != nil && !errors.Is(err, errSampled) {
+		return 0, s.giveUp(err)
 	}
-	return len(batch), nil
+	return len(batch), err
 }
 
 func (s *keySample) readSegment(r io.Reader) error {
@@ -66,7 +82,7 @@ func (s *keySample) readSegment(r io.Reader) error {
 		case err != nil:
 			return err
 		case h.Size > maxSampledBatch:
-			return errSampled
+			return s.giveUp(tooLargeError{maxSampledBatch})
 		}
 		batch := make([]byte, h.Size)
 		if _, err := io.ReadFull(in, batch); errors.Is(err, io.ErrUnexpectedEOF) {

@@ -3,6 +3,7 @@ package attach
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,7 +42,7 @@ func (g *generator) findProgressTopics(ctx context.Context) error {
 		}
 		group.Go(func() (err error) {
 			d.isProgress, err = g.hasConnectKeys(ctx, d)
-			if isDamage(err) {
+			if isDamage(err) || errors.Is(err, cat.ErrUndecodable) {
 				damage[i] = err
 				return nil
 			}
