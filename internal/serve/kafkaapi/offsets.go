@@ -39,6 +39,9 @@ func lowestTimestamp(version int16) int64 {
 // readCommitted is the isolation level that excludes open and aborted transactions.
 const readCommitted = 1
 
+// question reads its answer from a view of a partition's log.
+type question func(*follow.Partition, *logview.View) error
+
 // lookups runs one question for each partition of a request.
 type lookups struct {
 	*session
@@ -54,7 +57,7 @@ func (s *session) newLookups(ctx context.Context) *lookups {
 
 // start calls ask with the log of a partition, in the background, and sets errorCode if that fails.
 // epoch is the leader epoch that the client knows.
-func (l *lookups) start(ctx context.Context, name partitionName, epoch int32, errorCode *int16, ask func(*logview.View) error) {
+func (l *lookups) start(ctx context.Context, name partitionName, epoch int32, errorCode *int16, ask question) {
 	p, refusal := l.partition(l.topic(l.topics, name.topic), name.number)
 	if refusal != nil {
 		*errorCode = refusal.Code
@@ -65,7 +68,7 @@ func (l *lookups) start(ctx context.Context, name partitionName, epoch int32, er
 
 func (l *lookups) wait() { l.running.wait() }
 
-func lookUp(ctx context.Context, p *follow.Partition, epoch int32, ask func(*logview.View) error) *kerr.Error {
+func lookUp(ctx context.Context, p *follow.Partition, epoch int32, ask question) *kerr.Error {
 	// The second attempt has a log from after the failure.
 	for range 2 {
 		view, err := p.View(ctx)
@@ -76,7 +79,7 @@ func lookUp(ctx context.Context, p *follow.Partition, epoch int32, ask func(*log
 			return refusal
 		}
 
-		err = ask(view)
+		err = ask(p, view)
 		if err == nil {
 			return nil
 		}
@@ -117,8 +120,12 @@ func (s *session) listOffsets(ctx context.Context, request *kmsg.ListOffsetsRequ
 				continue
 			}
 
-			all.start(ctx, partitionName{t.Topic, p.Partition}, p.CurrentLeaderEpoch, &result.ErrorCode, func(view *logview.View) error {
+			all.start(ctx, partitionName{t.Topic, p.Partition}, p.CurrentLeaderEpoch, &result.ErrorCode, func(log *follow.Partition, view *logview.View) error {
 				found, err := findOffset(ctx, view, p.Timestamp, request.IsolationLevel == readCommitted)
+				// A bounded job takes "no such record" to mean that the log ends before its end time.
+				if err == nil && found == nil && p.Timestamp >= 0 && log.MayHaveLater(view) {
+					return kerr.LeaderNotAvailable
+				}
 				if err == nil && found != nil {
 					result.Offset, result.Timestamp, result.LeaderEpoch = int64(found.Offset), found.Timestamp, view.EpochAt(found.Offset)
 					result.OldStyleOffsets = []int64{result.Offset}
@@ -174,7 +181,7 @@ func (s *session) offsetForLeaderEpoch(ctx context.Context, request *kmsg.Offset
 		for i, p := range t.Partitions {
 			result := &results[i]
 			*result = kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, LeaderEpoch: -1, EndOffset: -1}
-			all.start(ctx, partitionName{t.Topic, p.Partition}, p.CurrentLeaderEpoch, &result.ErrorCode, func(view *logview.View) error {
+			all.start(ctx, partitionName{t.Topic, p.Partition}, p.CurrentLeaderEpoch, &result.ErrorCode, func(_ *follow.Partition, view *logview.View) error {
 				if p.LeaderEpoch < 0 {
 					return nil
 				}
