@@ -36,8 +36,8 @@ The topics are printed one after the other. Each partition is in order, but the 
 interleaved. Standard error says at which offset each partition ends in the store.
 
 A partition stops before a gap or a damaged batch. The error names the offsets, the other partitions
-continue, and the exit status is 1. That is also the result if the store lacks committed records
-before --until. For a recent time, cat first waits for the backup. See docs/read-bucket.md.`
+continue, and the exit status is 1. That is also the result unless the store is known to have all
+records before --until. For a recent time, cat first waits for the backup. See docs/read-bucket.md.`
 
 const catExample = `  # The last six hours of a topic
   tierfs cat --from s3://my-bucket/kafka --since 6h orders

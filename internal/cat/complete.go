@@ -1,6 +1,7 @@
 package cat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -26,10 +27,7 @@ func mayHideRecords(f catalog.Finding) bool {
 
 // lacks fails with a partitionError if a log that was read to its end may lack requested records.
 func (s *Selection) lacks(ctx context.Context, l *catalog.Log) error {
-	t := s.topic.kafka
-	if t == nil {
-		return nil
-	}
+	t := cmp.Or(s.topic.kafka, &catalog.Topic{}) // only its records can show that an Iggy log is complete
 	if t.Coverage(catalog.NumberOf(l.Name)) == catalog.Omitted && l.Watermark > l.End() {
 		return partitionErrorf("offsets %d to %d are missing: the partition is new, or tiering is off for its topic", l.End(), l.Watermark-1)
 	}
@@ -66,8 +64,7 @@ func (s *Selection) Pending(ctx context.Context) (pending int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		hasLater := l.Tail != nil && l.Tail.MaxTimestamp >= ceilMillis(s.Options.Until)
-		if !hasLater && stored.Lacks(ctx, *t, l) != "" {
+		if stored.MayComplete(ctx, *t, l) {
 			pending++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
@@ -37,17 +38,24 @@ func TestUntilInCompactedLog(t *testing.T) {
 	}
 }
 
-func TestUntilBeforeDeletedRecords(t *testing.T) {
+func TestUntilBeforeDeletedRecords(t *testing.T) { synctest.Test(t, testUntilBeforeDeletedRecords) }
+
+func testUntilBeforeDeletedRecords(t *testing.T) {
+	time.Sleep(time.Until(segmenttest.Time(60_000)))
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
 	l := r.Log("t-0").Upload(0, 10, 20)
 	r.PutManifests()
+	writePoint(t, b, 20)
 	expect(t, b, Options{Until: segmenttest.Time(0)}, 0, 0, "")
 	for _, l.Start = range []uint64{10, 20} {
 		r.PutManifests()
 		expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, fmt.Sprint("offsets below ", l.Start, " were deleted"))
 	}
-	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
+	afterDeletion := time.Now().Add(time.Minute)
+	time.Sleep(time.Hour)
+	writePoint(t, b, 20)
+	expect(t, b, Options{Until: afterDeletion}, 0, 0, "")
 }
 
 func TestUntilNamesTheHistory(t *testing.T) {

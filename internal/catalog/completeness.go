@@ -1,12 +1,14 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/human"
 )
@@ -14,17 +16,27 @@ import (
 // The manifests only show what the mounts have seen. A recovery point has Kafka's own word, so the store is
 // known to have a partition up to the time of a point whose end it reaches. A reader asks in one of two ways:
 //
-//   - For a time. The store must be known to be complete up to then.
-//   - For what the store has. That fails only if a point proves more than [clusterstate.AnnouncedLoss].
+//   - For a time. It fails unless the log is complete, so also if that is unknown.
+//   - For what the store has. It fails only if the store proves more than [clusterstate.AnnouncedLoss].
 //
 // With the default interval, points at each minute up to 12:00, and a store that reaches the one of 11:58:
 //
 //	the reader asks for        the result
 //	the records before 11:57   complete
 //	the records before 11:59   incomplete, until the store reaches the point of 12:00
-//	what the store has         complete, because the store reaches the point of 11:55
+//	the records before 12:01   unknown, until the next point arrives
+//	what the store has         no failure, because the store reaches the point of 11:55
 //
-// A store without points proves nothing, and so fails no reader.
+// Without a point, a log is complete up to the time of its newest record, or if it is known to have ended.
+
+// verdict says whether a log has all records before a time. A log is complete only by evidence.
+type verdict int
+
+const (
+	unknown verdict = iota
+	incomplete
+	complete
+)
 
 // Completeness says up to when the store has the committed records of a cluster.
 type Completeness struct {
@@ -100,55 +112,109 @@ func (k *Completeness) AnnouncedLoss() time.Duration {
 	return clusterstate.AnnouncedLoss(k.Newest.State.Interval)
 }
 
-// Lacks says which of the requested records a log may lack at its ends, or returns "". The log's findings have the
-// gaps in between. The caller does not ask if the log has a record at or after the requested time.
+// Lacks says why a log fails the reader, or returns "". It judges only the ends of the log, whose findings
+// have the gaps in between.
 func (k *Completeness) Lacks(ctx context.Context, t Topic, l *Log) string {
-	if t.Clone != nil {
+	switch {
+	case k.until.IsZero() && t.Clone != nil:
 		return ""
+	case k.until.IsZero():
+		return cmp.Or(lacksAtDeletion(t, l), k.lacksUnannounced(ctx, t, l))
 	}
 
-	hasEnd := func(p *clusterstate.Point) bool {
-		then, _ := p.Log(l.TopicID, NumberOf(l.Name))
-		return then.End != clusterstate.UnknownEnd
+	v, reason := k.judge(ctx, t, l)
+	if v == unknown {
+		return fmt.Sprintf("the store ends at offset %d, and is not known to have all records before %s, because %s",
+			l.storedEnd(), human.Time(k.until), reason)
 	}
+	return reason
+}
 
-	// No loss is announced for a deleted topic, because its brokers were running. A point after the requested time
-	// shows that the lost records are later ones.
-	endsEarly := !t.Deleted.IsZero() && max(l.Start, l.End()) < l.Watermark
-	pointDecides := k.after != nil && k.after.Logs[l.TopicID] != nil && hasEnd(k.after)
-	if endsEarly && !pointDecides {
-		return fmt.Sprintf("the store ends at offset %d, but the log had reached %d when the topic was deleted; "+
-			"the mounts upload the rest within a minute of the deletion, or never", max(l.Start, l.End()), l.Watermark)
-	}
-
-	if k.Newest == nil {
-		return ""
-	}
-	if k.until.IsZero() {
-		return k.lacksUnannounced(ctx, t, l)
+// judge says whether a log has all records before the requested time. The reason is "" if it has.
+func (k *Completeness) judge(ctx context.Context, t Topic, l *Log) (_ verdict, reason string) {
+	number := NumberOf(l.Name)
+	has := func(p *clusterstate.Point) bool {
+		then, exists := p.Log(l.TopicID, number)
+		return exists && then.End != clusterstate.UnknownEnd
 	}
 
 	switch {
-	case k.after == nil:
-	case hasEnd(k.after):
-		return k.lacksAt(k.after, l)
-	case hasEnd(k.Newest):
-		return k.lacksAt(k.Newest, l)
+	case l.hasRecordSince(k.until):
+		return complete, ""
+	case t.Clone != nil || l.Layout != layout.Kafka:
+		return unknown, "it has no later record"
+	case k.after != nil && has(k.after):
+		return completeUnless(k.lacksAt(k.after, l))
+	case k.after != nil && has(k.Newest):
+		return completeUnless(k.lacksAt(k.Newest, l))
+	case lacksAtDeletion(t, l) != "":
+		return incomplete, lacksAtDeletion(t, l)
+	case !t.Deleted.IsZero() && t.Coverage(number) == Covered: // the backup has its last round
+		return complete, ""
+	case k.Newest == nil:
+		return unknown, "it has neither a later record nor a recovery point; " +
+			"the mounts write those with backup.enabled and kafka.bootstrap_servers"
+	}
+	return k.judgeStopped(ctx, t, l)
+}
+
+// judgeStopped is judge for a log that no later point has. Once its brokers have stopped, none can arrive.
+func (k *Completeness) judgeStopped(ctx context.Context, t Topic, l *Log) (_ verdict, reason string) {
+	topics := []Topic{t}
+	if v := k.unmountedBefore(k.until, topics); v != nil {
+		return unknown, fmt.Sprintf("volume %s was unmounted at %s, and Kafka may have run without tierfs since",
+			v.Name, human.Time(k.lastWrite(v)))
 	}
 
-	// Once the brokers have stopped, no later point can arrive.
 	deadline := k.until.Add(k.AnnouncedLoss())
-	servedUntil := k.servedUntil(deadline, []Topic{t}, k.brokerStopped(ctx))
+	servedUntil := k.servedUntil(deadline, topics, k.brokerStopped(ctx))
 	hasStopped := servedUntil.Before(deadline) && earliest(servedUntil, k.until).Sub(k.Newest.Ended) <= k.AnnouncedLoss()
-	if hasStopped {
-		return k.lacksUnannounced(ctx, t, l)
+	if !hasStopped || l.storedEnd() < l.Watermark {
+		return unknown, "no later recovery point has this partition; `tierfs status` on its brokers says why"
 	}
-	return fmt.Sprintf("the store is not known to have all records before %s, because no later recovery point has this partition; "+
-		"`tierfs status` on its brokers says why", human.Time(k.until))
+	return completeUnless(k.lacksUnannounced(ctx, t, l))
+}
+
+func completeUnless(loss string) (verdict, string) {
+	if loss != "" {
+		return incomplete, loss
+	}
+	return complete, ""
+}
+
+// storedEnd returns the offset at which the store's copy of the log ends.
+func (l *Log) storedEnd() uint64 { return max(l.Start, l.End()) }
+
+// hasRecordSince reports whether the log is known to have a record at or after a time. It ignores a
+// segment or a tail that begins with removed records.
+func (l *Log) hasRecordSince(at time.Time) bool {
+	isLater := func(s *Segment) bool { return s.Start >= l.Start && !time.UnixMicro(s.last).Before(at) }
+	inTail := l.Tail != nil && l.Tail.From >= l.Start && !time.UnixMilli(l.Tail.MaxTimestamp).Before(at)
+	return inTail || slices.ContainsFunc(l.Segments, isLater)
+}
+
+// lacksAtDeletion says how a deleted topic's log ends early, or returns "". No loss is announced for
+// it, because its brokers were running.
+func lacksAtDeletion(t Topic, l *Log) string {
+	if t.Deleted.IsZero() || l.storedEnd() >= l.Watermark {
+		return ""
+	}
+	return fmt.Sprintf("the store ends at offset %d, but the log had reached %d when the topic was deleted; "+
+		"the mounts upload the rest within a minute of the deletion, or never", l.storedEnd(), l.Watermark)
+}
+
+// MayComplete reports whether a log is not complete up to the requested time, and has a mount that
+// can change that.
+func (k *Completeness) MayComplete(ctx context.Context, t Topic, l *Log) bool {
+	v, _ := k.judge(ctx, t, l)
+	return v != complete && !t.IsUnmounted()
 }
 
 // lacksUnannounced says how the store proves a larger loss than announced, or returns "".
 func (k *Completeness) lacksUnannounced(ctx context.Context, t Topic, l *Log) string {
+	if k.Newest == nil {
+		return ""
+	}
 	if text := k.lacksDue(ctx, l); text != "" {
 		return text
 	}
@@ -179,8 +245,11 @@ func (k *Completeness) lacksAt(p *clusterstate.Point, l *Log) string {
 	number := NumberOf(l.Name)
 	then, existed := p.Log(l.TopicID, number)
 	now, exists := k.Newest.Log(l.TopicID, number)
-	if !existed || !exists || then.End == clusterstate.UnknownEnd {
+	if !existed || then.End == clusterstate.UnknownEnd || (!exists && k.until.IsZero()) {
 		return ""
+	}
+	if !exists {
+		now.End = clusterstate.UnknownEnd
 	}
 
 	// An unclean election may have lowered the end since. Without a leader, Kafka has reported nothing new.
@@ -193,12 +262,11 @@ func (k *Completeness) lacksAt(p *clusterstate.Point, l *Log) string {
 	}
 
 	at := p.Ended.UTC().Format(time.RFC3339)
-	storedEnd := max(l.Start, l.End())
 	mayBeginLater := l.Compacted || l.Kafka().RemoteStart != nil || now.End == clusterstate.UnknownEnd || p != k.Due
 	switch {
-	case storedEnd < end:
+	case l.storedEnd() < end:
 		return fmt.Sprintf("the store ends at offset %d, but Kafka had committed up to %d by %s; "+
-			"`tierfs status` on its brokers says why", storedEnd, end, at)
+			"`tierfs status` on its brokers says why", l.storedEnd(), end, at)
 	case l.Start > start && !mayBeginLater && l.Kafka().allStartedAbove(start, p.State.Captured):
 		return fmt.Sprintf("the store begins at offset %d, but Kafka still had the records from %d on at %s", l.Start, start, at)
 	}
@@ -229,8 +297,12 @@ func (k *Completeness) Timely(t Topic) (logs []Extent) {
 // Lag returns how much earlier than a time a point is, or 0 if that is within the announced loss. The zero time
 // stands for the last one at which the topics' brokers are known to have run.
 func (k *Completeness) Lag(ctx context.Context, p *clusterstate.Point, asked time.Time, topics []Topic) time.Duration {
-	// Most calls end here, without a request.
 	announced := clusterstate.AnnouncedLoss(p.State.Interval)
+	if lag := asked.Sub(p.Ended); lag > announced && k.unmountedBefore(asked, topics) != nil {
+		return lag
+	}
+
+	// Most calls end here, without a request.
 	if k.servedUntil(asked, topics, func(*Volume) time.Time { return time.Time{} }).Sub(p.Ended) <= announced {
 		return 0
 	}
@@ -252,9 +324,8 @@ func (k *Completeness) servedUntil(asked time.Time, topics []Topic, stopped func
 		}
 
 		for _, v := range t.Volumes {
-			isReplica := func(number int32) bool { return t.replicaOn(v, t.PartitionName(number)) != nil }
 			switch {
-			case !slices.ContainsFunc(t.Partitions, isReplica):
+			case !t.hasReplicaOn(v):
 				until = latest(until, v.lastIndexed(true))
 			case asked.IsZero() || v.Unmounted:
 				until = latest(until, earliest(k.lastWrite(v), stopped(v)))
@@ -265,6 +336,23 @@ func (k *Completeness) servedUntil(asked time.Time, topics []Topic, stopped func
 		last = latest(last, earliest(until, t.Deleted, asked))
 	}
 	return last
+}
+
+// unmountedBefore returns a volume with one of the topics that was unmounted before a time, or nil. The
+// unmount may have handed its directory back to the broker, whose later records no mount has seen.
+func (k *Completeness) unmountedBefore(at time.Time, topics []Topic) *Volume {
+	for _, t := range topics {
+		for _, v := range t.Volumes {
+			if v.Unmounted && t.hasReplicaOn(v) && k.lastWrite(v).Before(earliest(at, t.Deleted)) {
+				return v
+			}
+		}
+	}
+	return nil
+}
+
+func (t Topic) hasReplicaOn(v *Volume) bool {
+	return slices.ContainsFunc(t.Partitions, func(number int32) bool { return t.replicaOn(v, t.PartitionName(number)) != nil })
 }
 
 // lastWrite returns when a volume last wrote to the store. A heartbeat has only the store's time.

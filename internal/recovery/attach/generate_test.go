@@ -167,8 +167,6 @@ func TestGenerate(t *testing.T) {
 			want: []string{"left out orders: orders-1: --until leaves no record, but the offsets below 20", "!orders-2:", "topic users"}},
 		{name: "until, before one partition was emptied and accepted", change: emptyOrders,
 			options: Options{Selection: Selection{Until: segmenttest.Time(7)}, AcceptLoss: true}, want: []string{"orders-1 20-20", "!left out"}},
-		{name: "until, after one partition was emptied", change: emptyOrders, options: Options{Selection: Selection{Until: time.Now().Add(time.Hour)}},
-			want: []string{"orders-1 20-20", "!left out"}},
 		{name: "until, before one partition's first kept record", options: Options{Selection: Selection{Until: segmenttest.Time(3)}},
 			want: []string{"left out orders: orders-0: --until leaves no record, but the offsets below 5", "!orders-2:"}},
 		{name: "deleted and matched", change: deleteUsers, options: Options{Selection: Selection{Topics: []string{"users*"}}},
@@ -277,6 +275,9 @@ func TestGenerate(t *testing.T) {
 				test.change(s, c)
 			}
 			o := test.options
+			if !o.Until.IsZero() {
+				s.putPoints(s.point(0, 20, 10)) // shows that the logs have all records before that time
+			}
 			o.Source = s.options(t).Source
 			o.SplitTransactions = true
 			keys := s.Keys()
