@@ -131,6 +131,7 @@ func (b *Backup) findDeletions(ctx context.Context) (unconfirmed bool) {
 		}
 
 		l.Watermark, err = endOf(ctx, l.Segments[len(l.Segments)-1])
+		l.Final = err == nil
 		if err != nil {
 			b.opt.Log.Warn("cannot read a deleted topic's log to its end; its last records may be missing from the backup",
 				"partition", l.Name, "offset", l.Watermark, "err", err)
@@ -203,6 +204,7 @@ func (r *round) planLastRounds() (tasks []*lastTask) {
 		rep.storedBelow = min(max(rep.storedBelow, rep.Uploaded), diverges)
 		rep.Epochs = l.Epochs
 		rep.Watermark = max(rep.Watermark, l.Watermark)
+		rep.Final = l.Final
 
 		t := &lastTask{log: l, rep: rep, gaps: r.missingAtEnd(rep, l)}
 		t.lost = len(t.gaps) > 0 && t.gaps[0].from < l.Cleaned // see [Log.Cleaned]

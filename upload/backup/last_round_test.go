@@ -88,7 +88,7 @@ func TestLastRound(t *testing.T) {
 	r.rounds(3)
 	r.wantCopies(1, 1, 3, 3)
 	for _, n := range r.nodes {
-		if p := r.index(n).Partitions[0]; p.Removed.IsZero() || p.Watermark != 8 || n.OpenFiles != 0 {
+		if p := r.index(n).Partitions[0]; p.Removed.IsZero() || p.Watermark != 8 || !p.Final || n.OpenFiles != 0 {
 			t.Errorf("%s has %d open files, and the entry %+v", n.ID.Name, n.OpenFiles, p)
 		}
 	}
@@ -100,6 +100,9 @@ func TestLastRoundOnlyAfterKafkaConfirms(t *testing.T) {
 	r.remove(1)
 	r.rounds(2)
 	r.wantCopies(1, 0)
+	if p := r.index(r.nodes[0]).Partitions[0]; p.Final {
+		t.Errorf("without a last round, the entry is %+v", p)
+	}
 
 	r.deleted = true
 	r.restartNode(r.nodes[0])

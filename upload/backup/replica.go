@@ -70,6 +70,7 @@ func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 	if l.Watermark > 0 {
 		r.Watermark = l.Watermark
 	}
+	r.Final = l.Final
 	beyond := func(p tail.Piece) bool { return p.Next > at }
 	switch {
 	case len(l.Epochs) == 0 && len(r.Pieces) > 0:

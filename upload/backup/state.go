@@ -95,6 +95,7 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 	}
 	for key, r := range s.replicas {
 		r.log = nil
+		r.Final = r.Final && !r.Removed.IsZero() // an existing log may have continued
 		switch l := byName[r.Name]; {
 		case l != nil && l.Err != nil:
 		case l != nil && l.Off:

@@ -109,6 +109,8 @@ func (t *Tiered) SetHasTails(has bool) error {
 
 // Logs implements [Volume].
 func (t *Tiered) Logs() ([]Log, error) {
+	// This comes first, because the broker writes the file after its last checkpoint. An error proves nothing.
+	shutDown, _ := linux.Exists(t.Root, kafka.CleanShutdownFile)
 	watermarks, err := t.Volume.Disk.Checkpoint(bucket.WatermarkFile)
 	if err != nil {
 		return nil, err
@@ -132,7 +134,9 @@ func (t *Tiered) Logs() ([]Log, error) {
 		if !l.Off {
 			l.Lineage, l.Err = t.Lineage(l.Name)
 			created := p.Created()
-			l.Watermark, _ = watermarks.Offset(name, created)
+			var checkpointed bool
+			l.Watermark, checkpointed = watermarks.Offset(name, created)
+			l.Final = shutDown && checkpointed
 			l.Start, _ = t.starts.Offset(name, created)
 			l.Cleaned, _ = cleaned.Offset(name, created)
 			l.Compacted = p.Compacted()

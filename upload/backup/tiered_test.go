@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
@@ -68,4 +69,19 @@ func TestTiered(t *testing.T) {
 	v.Upload()
 	commit(112)
 	wantTail(80, 112)
+
+	wantFinal := func(want bool) {
+		t.Helper()
+		w.must(b.Round(t.Context()))
+		x, err := at.ReadIndex(t.Context(), bucket.Plain(w.store), 0)
+		w.must(err)
+		if x.Partitions[0].Final != want {
+			t.Errorf("want final: %t, got %+v", want, x)
+		}
+	}
+	wantFinal(false)
+	w.must(os.WriteFile(filepath.Join(v.Dir, kafka.CleanShutdownFile), nil, 0o644))
+	wantFinal(true)
+	w.must(os.Remove(filepath.Join(v.Dir, kafka.CleanShutdownFile)))
+	wantFinal(false)
 }

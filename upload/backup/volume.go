@@ -61,6 +61,7 @@ type Log struct {
 
 	Start     uint64 // the log start offset
 	Watermark uint64 // the high watermark; 0 if it is unknown
+	Final     bool   // see [tail.Partition.Final]
 	// Uploaded is the offset up to which a stored manifest lists all segments. It is at least Start,
 	// or at least First if the topic has a history.
 	Uploaded uint64

@@ -12,6 +12,9 @@ import (
 // MetaFile identifies a log directory and its broker (MetaPropertiesEnsemble).
 const MetaFile = "meta.properties"
 
+// CleanShutdownFile is what a broker writes last at a clean shutdown. It removes the file when it loads its logs.
+const CleanShutdownFile = ".kafka_cleanshutdown"
+
 // ParseMeta returns the entries of Kafka's meta.properties. A file that Kafka cannot load has none.
 func ParseMeta(content []byte) map[string]string {
 	meta, _ := human.ParseProperties(human.DecodeLatin1(content))

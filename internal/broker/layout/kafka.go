@@ -95,7 +95,7 @@ var kafkaRules = Broker{
 // directory.
 func isKafkaRootFile(name string) bool {
 	switch name {
-	case kafka.MetaFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
+	case kafka.MetaFile, kafka.CleanShutdownFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
 		return true
 	}
 	return false

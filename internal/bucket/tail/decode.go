@@ -111,7 +111,9 @@ func (d *decoder) addEntries(x *Index, count uint64, wanted func(name string) bo
 	}
 	hasReplaced := len(d.col[colShape]) > 0
 	hasErasure := len(d.col[colErasure]) > 0
+	hasFinal := len(d.col[colCRC]) > 0
 	for _, p := range entries {
+		p.Final = hasFinal && d.uint(colCRC) != 0
 		if hasErasure {
 			p.InLog = d.seconds(x.Written)
 		}

@@ -61,6 +61,14 @@ type encoder struct {
 func (e *encoder) uint(col int, v uint64) { e.col[col] = binary.AppendUvarint(e.col[col], v) }
 func (e *encoder) int(col int, v int64)   { e.col[col] = binary.AppendVarint(e.col[col], v) }
 
+func (e *encoder) bool(col int, v bool) {
+	if v {
+		e.uint(col, 1)
+	} else {
+		e.uint(col, 0)
+	}
+}
+
 // delta encodes v relative to base. The difference wraps around.
 func (e *encoder) delta(col int, v, base uint64) { e.int(col, int64(v-base)) }
 
@@ -93,6 +101,11 @@ func Encode(x *Index) ([]byte, error) {
 	if slices.ContainsFunc(entries, func(p Partition) bool { return len(p.Replaced) > 0 }) {
 		for _, p := range entries {
 			e.pieces(p.Replaced, p.Uploaded, x.Written.UnixMilli())
+		}
+	}
+	if slices.ContainsFunc(entries, func(p Partition) bool { return p.Final }) {
+		for _, p := range entries {
+			e.bool(colCRC, p.Final)
 		}
 	}
 	if x.Erasure != nil {
@@ -140,11 +153,7 @@ func (e *encoder) head(x *Index) {
 	e.string(colHead, x.Volume)
 	e.string(colHead, x.Cluster)
 	e.string(colHead, x.Node)
-	clone := uint64(0)
-	if x.Clone {
-		clone = 1
-	}
-	e.uint(colHead, clone)
+	e.bool(colHead, x.Clone)
 	e.uint(colHead, uint64(x.State))
 	e.time(colHead, x.Written)
 	e.uint(colHead, uint64(len(x.Packs)))

@@ -116,6 +116,9 @@ type Partition struct {
 	// Watermark is the high watermark. Pieces end after it if the replica has lost committed records
 	// and has not fetched them again yet.
 	Watermark uint64
+	// Final is set if the replica has ended at Watermark: its broker has shut down cleanly, or the last round
+	// of its deleted topic has read the log to its end. Versions up to 0.10.0 neither write nor read it.
+	Final bool
 	// Removed is when the volume found that the directory was gone, or zero. The topic was deleted,
 	// or this replica has moved. The other fields keep their last values.
 	Removed time.Time

@@ -38,6 +38,7 @@ func randomIndex(seed uint64, partitions int) *tail.Index {
 		if r.IntN(2) == 0 {
 			p.Removed = time.Unix(0, r.Int64()).UTC()
 		}
+		p.Final = seed%2 == 0 && i%3 == 0
 		next := r.Uint64N(1 << 62)
 		for j := range r.IntN(5) {
 			from := next + r.Uint64N(2)

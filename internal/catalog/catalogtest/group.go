@@ -68,6 +68,8 @@ type Log struct {
 	Snapshot []byte
 	// Pieces has the batches of each piece that [Replica.Backup] stores.
 	Pieces [][]byte
+	// Final is [tail.Partition.Final].
+	Final bool
 	// TailFrom is [tailtest.Partition.From].
 	TailFrom uint64
 	// SourceEnd is [bucket.Registration.SourceEnd] of the attached segments.

@@ -33,7 +33,7 @@ func (r *Replica) Backup() (index string, packs []string) {
 	var partitions []tailtest.Partition
 	for _, path := range slices.Sorted(maps.Keys(r.Logs)) {
 		l := r.Logs[path]
-		p := tail.Partition{Name: path, TopicID: l.topic, Start: l.Start}
+		p := tail.Partition{Name: path, TopicID: l.topic, Start: l.Start, Final: l.Final}
 		for _, e := range l.Epochs {
 			p.Epochs = append(p.Epochs, kafka.Epoch{Epoch: int32(e[0]), Start: e[1]})
 		}

@@ -62,6 +62,7 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 		g.shortfall("the last complete recovery point is from %s, which is %s before --at %s", human.Time(g.plan.At), lag.Round(time.Second), g.AtText)
 		return byName, nil
 	}
+	g.checkEnded(ctx, last, logs)
 	return byName, g.noteSkippedLoss(ctx, choice, wanted)
 }
 
@@ -80,6 +81,35 @@ func (g *generator) lagOf(ctx context.Context, choice catalog.PointChoice, wante
 		topics = append(topics, all[0].Topic)
 	}
 	return g.stored.Lag(ctx, choice.Point, g.At, topics)
+}
+
+// checkEnded reports the logs that continue after the point, and have ended before --at. No loss is announced
+// for them. last is the last point before --at, complete or not.
+func (g *generator) checkEnded(ctx context.Context, last catalog.PointChoice, logs []catalog.Extent) {
+	follows := func(t time.Time) bool { return g.At.IsZero() || g.At.After(t) }
+	byID := g.sourcesByID()
+	hasEnded := func(t catalog.Topic, number int32) bool {
+		if !t.Deleted.IsZero() {
+			return follows(t.Deleted)
+		}
+		if then, _ := last.Point.Log(t.ID, number); !last.Next.IsZero() && then.End != clusterstate.UnknownEnd {
+			return false
+		}
+		_, isFinal := g.stored.FinalEnd(ctx, t, number, 1)
+		return isFinal || t.IsUnmounted()
+	}
+
+	var names []string
+	for _, e := range logs {
+		then, _ := g.point.Log(e.TopicID, e.Partition)
+		if follows(g.point.Ended) && int64(e.End) > max(then.End-then.Margin, 0) && hasEnded(byID[e.TopicID], e.Partition) {
+			names = append(names, byID[e.TopicID].Name)
+		}
+	}
+	if len(names) > 0 {
+		g.shortfall("the last records of %s follow the recovery point of %s, and are left out; the same command without --at has them",
+			listSome(distinct(names), ", "), human.Time(g.plan.At))
+	}
 }
 
 // noteSkippedLoss reports a point that was chosen because the store has lost records of the following

@@ -40,11 +40,12 @@ func topicsOf(cuts []*partitionCut) (topics []catalog.Topic) {
 	return topics
 }
 
-// applyCuts ends the partitions so that each transaction is whole or absent, or reports where it cannot.
-func (g *generator) applyCuts(ctx context.Context, p *clusterstate.Point, cuts []*partitionCut) error {
+// applyCuts ends the partitions so that each transaction is whole or absent. It returns the topics in which
+// one may be partial nevertheless.
+func (g *generator) applyCuts(ctx context.Context, p *clusterstate.Point, cuts []*partitionCut) (undecided []string, err error) {
 	all := slices.Concat(cuts, g.attachedCuts(p))
 	if err := g.forEachCut(ctx, all, g.readWindow); err != nil {
-		return err
+		return nil, err
 	}
 
 	var windows []*txn.Window
@@ -54,20 +55,20 @@ func (g *generator) applyCuts(ctx context.Context, p *clusterstate.Point, cuts [
 	txn.Cut(windows)
 
 	if err := g.forEachCut(ctx, cuts, g.shorten); err != nil {
-		return err
+		return nil, err
 	}
 
 	for _, c := range all {
 		if c.window.Undecided || c.contradictsEarlierRun() || (!p.HasMargins && !c.window.IsEmpty()) {
-			g.topicShortfall(c.Name, "a transaction that was being committed at the recovery point may be partial; --at selects an earlier point")
+			undecided = append(undecided, c.Name)
 		}
 	}
 	for _, c := range cuts {
 		if err := g.planCut(c); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return undecided, nil
 }
 
 // attachedCuts returns the partitions of an interrupted run that have grown while the point was read.

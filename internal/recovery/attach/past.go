@@ -50,6 +50,7 @@ func LogsAt(ctx context.Context, c *catalog.Catalog, s Selection) (*Past, error)
 	if err != nil {
 		return nil, err
 	}
+	g.topics = topics
 	g.stored, err = c.Completeness(ctx, g.plan.Source.Cluster, time.Time{})
 	if err != nil {
 		return nil, err

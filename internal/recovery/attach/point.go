@@ -155,6 +155,17 @@ func (g *generator) attachedExtents(ctx context.Context, t *attachplan.Topic) ([
 	return logs, group.Wait()
 }
 
+// sourcesByID returns the topics of the source cluster.
+func (g *generator) sourcesByID() map[string]catalog.Topic {
+	byID := map[string]catalog.Topic{}
+	for _, t := range g.topics {
+		if t.Cluster == g.plan.Source.Cluster {
+			byID[t.ID] = t
+		}
+	}
+	return byID
+}
+
 // sourceOf returns the source of a topic that an interrupted run has created.
 func (g *generator) sourceOf(t *attachplan.Topic) catalog.Topic {
 	topic := catalog.Topic{Cluster: g.plan.Source.Cluster, ID: t.SourceID, Name: t.SourceName}

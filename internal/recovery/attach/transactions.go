@@ -23,6 +23,9 @@ func (d *draft) hasTransactions() bool {
 // cutTransactions ends the partitions with transactions at a point, which may be nil.
 func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) error {
 	if !g.SplitTransactions && g.point == nil && slices.ContainsFunc(g.drafts, (*draft).hasTransactions) {
+		if g.endedInOrder(ctx) {
+			return g.keepTransactions(ctx, p)
+		}
 		if !g.cut.IsZero() && (p == nil || !p.Ended.Equal(g.cut)) {
 			return g.refuse("the remaining topics lack records of the recovery point at which the attached ones end" + g.heldBack() + "; " + splitAdvice)
 		}
@@ -54,7 +57,11 @@ func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) 
 
 	g.noteOffsets("the partitions with transactions in %s end at the recovery point of %s; exactly-once applications "+
 		"repeat what they processed while it was read", names, human.Time(p.Ended))
-	return g.applyCuts(ctx, p, cuts)
+	undecided, err := g.applyCuts(ctx, p, cuts)
+	for _, topic := range undecided {
+		g.topicShortfall(topic, "a transaction that was being committed at the recovery point may be partial; --at selects an earlier point")
+	}
+	return err
 }
 
 // partitionsToCut returns the planned partitions that may have a transaction which is not over at a point.
@@ -92,9 +99,9 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 		case !g.Until.IsZero():
 			return "they continue after the last recovery point before --until; " + atPoint
 		case !c.source.Deleted.IsZero(): // the topics that remain have their parts of the later transactions
-			return c.Name + " was deleted after the last complete recovery point, and the store has later records; " + atPoint
+			return c.Name + " was deleted after the last complete recovery point, and not all of the topics are known to have ended; " + atPoint
 		case c.source.IsUnmounted():
-			return "the source was unmounted after its last complete recovery point, and the store has later records; " + atPoint
+			return "the source was unmounted after its last complete recovery point, and the store does not show a clean shutdown of all its brokers; " + atPoint
 		case lag > 0:
 			return fmt.Sprintf("the last complete recovery point is %s older than the source's last activity%s; %s", lag.Round(time.Second), g.heldBack(), atPoint)
 		}

@@ -142,7 +142,7 @@ func TestTransactionsAreWhole(t *testing.T) {
 		{name: "a new topic", debit: ahead, credit: behind, change: func(b *bank) {
 			b.point.State = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: segmenttest.Time(0), Topics: b.state.Topics[1:]}
 		}, want: []string{"debit-0 0-0 of 4", "!incomplete"}},
-		{name: "a clean shutdown", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Finish() }, want: []string{refused + "the source was unmounted"}},
+		{name: "an unmount after a crash", debit: ahead, credit: behind, change: func(b *bank) { b.brokers[0].Finish() }, want: []string{refused + "the source was unmounted"}},
 		{name: "a deleted topic", debit: ahead, credit: ahead, change: deleteDebit, options: onlyDebit, want: []string{refused + "debit was deleted after"}},
 		{name: "a quiet deleted topic", debit: behind, credit: ahead, change: deleteDebit, options: onlyDebit, want: []string{"debit ends at 2", "!incomplete"}},
 		{name: "an unmount without the last round", debit: behind, credit: behind, change: func(b *bank) { b.brokers[0].Unmount() },

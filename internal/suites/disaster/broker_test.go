@@ -192,6 +192,12 @@ func (b *broker) start() {
 	b.w.scheduler.yield()
 }
 
+// shutDown writes what Kafka writes at a clean shutdown. The broker must not start again.
+func (b *broker) shutDown() {
+	b.checkpoint()
+	b.write("", ".kafka_cleanshutdown", []byte(`{"version":0,"brokerEpoch":1}`))
+}
+
 // stop ends the broker and its mount. Only a clean unmount writes the last manifests.
 func (b *broker) stop(clean bool) {
 	m := b.mount

@@ -17,7 +17,8 @@
 // attach --at and --include-removed with the true logs, and check that the history ends on time.
 //
 // Some seeds have transactions that span partitions (transfers_test.go). They check that an attach which
-// exits with 0 has all that it was asked for, with whole transactions.
+// exits with 0 has all that it was asked for, with whole transactions. Their clusters crash or stop in order,
+// some after their mounts have lost the connection to Kafka.
 //
 // In others, the PUTs of segments and packs finish or fail out of order (reorder_test.go).
 //

@@ -21,6 +21,9 @@ type transfers struct {
 	producers []*spanningProducer
 	all       []*transfer
 	stalled   int // the number of intervals in which a backup has not run
+	// disconnected is the number of last intervals in which no mount has reached Kafka.
+	disconnected int
+	orderly      bool // all brokers shut down cleanly, and their mounts follow
 }
 
 type spanningProducer struct {
@@ -44,13 +47,12 @@ func runTransfersSeed(t *testing.T, ids *bubble.IDs, seed uint64) *world {
 		x := &transfers{world: w}
 		x.begin()
 		x.operate()
-		for _, b := range w.brokers {
-			b.stop(false)
-		}
+		x.end()
 
 		lost := time.Now()
 		w.sleep(time.Hour)
 		x.judgeAttach(attach.Selection{}, lost)
+		x.judgeAttach(attach.Selection{AtText: "latest"}, lost)
 		at := lost.Add(-time.Duration(w.random.IntN(120)) * time.Second)
 		x.judgeAttach(attach.Selection{At: at, AtText: "TIME"}, at)
 	})
@@ -73,7 +75,11 @@ func (x *transfers) begin() {
 // operate runs the cluster, and ends the background work of some mounts in its last intervals.
 func (x *transfers) operate() {
 	x.stalled = pick(x.world, []int{0, 0, 1, 2, 4, 12})
-	for left := 6 + x.stalled; left > 0; left-- {
+	if x.stalled == 0 {
+		x.disconnected = pick(x.world, []int{0, 0, 0, 12})
+		x.orderly = x.chance(60)
+	}
+	for left := 6 + x.stalled + x.disconnected; left > 0; left-- {
 		for _, b := range x.brokers {
 			if left == x.stalled && x.chance(60) {
 				x.note("the backup of %s stalls", b.name)
@@ -81,9 +87,23 @@ func (x *transfers) operate() {
 			}
 		}
 		x.steps(6)
-		x.storePoint()
+		if left > x.disconnected {
+			x.storePoint()
+		}
 		x.steps(6)
 		x.wait(backupInterval)
+	}
+}
+
+// end stops the brokers at any step of the transactions.
+func (x *transfers) end() {
+	x.steps(12)
+	x.note("the brokers stop; in order: %t", x.orderly)
+	for _, b := range x.brokers {
+		if x.orderly {
+			b.shutDown()
+		}
+		b.stop(x.orderly)
 	}
 }
 
@@ -185,10 +205,15 @@ func (x *transfers) judgeAttach(selection attach.Selection, asked time.Time) {
 	}
 	x.note("attach %s: %v", selection, err)
 	if err != nil {
-		if x.stalled <= 1 && !slices.ContainsFunc(x.producers, func(p *spanningProducer) bool { return p.reusesEpoch }) {
+		mayFail := x.stalled > 1 || x.disconnected > 0 || (x.orderly && selection.AtText != "")
+		if !mayFail && !slices.ContainsFunc(x.producers, func(p *spanningProducer) bool { return p.reusesEpoch }) {
 			x.fault(falseFinding, "attach %s fails: %v", selection, err)
 		}
 		return
+	}
+
+	if x.disconnected > 0 {
+		x.fault(silentLoss, "attach %s succeeds with the cluster state of %d intervals earlier", selection, x.disconnected)
 	}
 
 	proposal.Plan.Shift = attachShift
@@ -204,13 +229,14 @@ func (x *transfers) judgeAttach(selection attach.Selection, asked time.Time) {
 	// The point that is due can be an interval older than the announced loss, and the last one an
 	// interval older than the end.
 	due := asked.Add(-clusterstate.AnnouncedLoss(backupInterval) - 2*backupInterval)
+	wantsAll := x.orderly && selection.At.IsZero()
 	for _, t := range x.all {
 		got := filter(t.records, func(record *batch) bool { return slices.Contains(visible, record) })
 		first := t.records[0]
 		switch {
 		case len(got) > 0 && (len(got) < len(t.records) || t.outcome != commitMarker):
 			x.fault(wrongTransactions, "attach %s has %d of the %d records from offset %d of %s", selection, len(got), len(t.records), first.base, first.partition)
-		case len(got) == 0 && t.outcome == commitMarker && !t.ended.IsZero() && t.ended.Before(due):
+		case len(got) == 0 && t.outcome == commitMarker && (wantsAll || (!t.ended.IsZero() && t.ended.Before(due))):
 			x.fault(silentLoss, "attach %s lacks the transaction from offset %d of %s", selection, first.base, first.partition)
 		}
 	}

@@ -28,8 +28,8 @@ type Plan struct {
 	// if the logs begin at the oldest kept record. With either, the logs come from backup.history.
 	At             time.Time `json:"at,omitzero"`
 	IncludeRemoved bool      `json:"include_removed,omitempty"`
-	// Cut is the time of the recovery point at which partitions end so that no transaction is divided, or zero. A
-	// repeated attach ends the remaining topics there too.
+	// Cut is the time of the recovery point at which partitions end so that no transaction is divided, or zero. It
+	// is Created after an orderly end. A repeated attach ends the remaining topics there too.
 	Cut time.Time `json:"cut,omitzero"`
 	// Selection contains the flags that selected and named the topics, in a canonical form. A
 	// repeated one-step attach finds its earlier plan by it.
