@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,9 +41,13 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	if err != nil {
 		return nil, err
 	}
-	choice, err := g.catalog.CompletePointBefore(ctx, cluster, g.At, logs)
+	choice, err := g.catalog.CompletePointBefore(ctx, cluster, cmp.Or(g.before, g.At), logs)
 	if err != nil {
 		return nil, err
+	}
+	choice.Next = last.Next
+	if choice.Point == nil && !g.before.IsZero() {
+		return nil, errTooEarly
 	}
 	if choice.Point == nil && !g.AcceptLoss {
 		return nil, fmt.Errorf("%w before --at %s is complete, because of %s: %s; leave that topic out, or attach what the store has with --accept-loss",

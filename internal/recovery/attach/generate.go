@@ -76,6 +76,7 @@ type Options struct {
 	// complete for them too.
 	attached []*attachplan.Topic
 	cut      time.Time // [attachplan.Plan.Cut] of that run
+	before   time.Time // the time of the last recovery point that may be used, or zero
 	dryRun   bool      // set by [Preview]
 }
 
@@ -92,7 +93,8 @@ type Proposal struct {
 	// Superseded has the names of which an earlier cluster with the same id had another topic.
 	Superseded []string `json:"-"`
 
-	state *clusterstate.State // the source's, or nil
+	state     *clusterstate.State // the source's, or nil
+	undecided time.Time           // of the plan's recovery point if that cannot decide a transaction, or zero
 }
 
 // Problem says why a topic is not attached, or not completely.
@@ -128,6 +130,7 @@ type generator struct {
 	superseded []string            // see [Proposal.Superseded]
 	rejected   []*candidate        // the sources of leftOut, unless the flags choose none
 	remarks    map[remark][]string // the topics to which each applies
+	undecided  time.Time           // see [Proposal]
 }
 
 // remark is a line of the plan that may apply to several topics.
@@ -155,9 +158,8 @@ func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) 
 	return generate(ctx, target, o, nil)
 }
 
-// generate is like [Generate], but continues the work of earlier plans with the same selection. It
-// ignores the topics in done, which maps their names in the target to their source clusters.
-func generate(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
+// generateOnce is [generate] for the newest complete recovery point that the options allow.
+func generateOnce(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
 	g := &generator{Options: o, target: target, remarks: map[remark][]string{}, topicDefaults: map[string]string{}}
 	var err error
 	g.cluster, err = target.Kafka.Describe(ctx, nil)
@@ -203,7 +205,7 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		return nil, err
 	}
 	g.addRemarks()
-	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut, Superseded: g.superseded, state: g.state}
+	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut, Superseded: g.superseded, state: g.state, undecided: g.undecided}
 	if o.dryRun {
 		err = g.examine(ctx, proposal)
 	}
@@ -250,6 +252,14 @@ func (g *generator) addRemarks() {
 			g.note("%s: %s", listSome(topics, ", "), r.text)
 		}
 	}
+}
+
+// sources returns the source's topics of the drafts.
+func (g *generator) sources() (topics []catalog.Topic) {
+	for _, d := range g.drafts {
+		topics = append(topics, d.source.Topic)
+	}
+	return topics
 }
 
 func (g *generator) isLeftOut(topic string) bool {

@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -113,7 +114,7 @@ func (g *generator) findPoint(ctx context.Context, others []catalog.Extent) (*po
 	if len(scope.logs) == 0 {
 		return scope, catalog.PointChoice{}, nil
 	}
-	choice, err := g.catalog.CompletePointBefore(ctx, g.plan.Source.Cluster, g.cut, slices.Concat(scope.logs, others))
+	choice, err := g.catalog.CompletePointBefore(ctx, g.plan.Source.Cluster, cmp.Or(g.cut, g.before), slices.Concat(scope.logs, others))
 	return scope, choice, err
 }
 

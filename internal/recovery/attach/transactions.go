@@ -22,6 +22,9 @@ func (d *draft) hasTransactions() bool {
 
 // cutTransactions ends the partitions with transactions at a point, which may be nil.
 func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) error {
+	if err := g.checkEarlier(ctx, p); err != nil {
+		return err
+	}
 	if !g.SplitTransactions && g.point == nil && slices.ContainsFunc(g.drafts, (*draft).hasTransactions) {
 		if g.endedInOrder(ctx) {
 			return g.keepTransactions(ctx, p)
@@ -59,6 +62,7 @@ func (g *generator) cutTransactions(ctx context.Context, p *clusterstate.Point) 
 		"repeat what they processed while it was read", names, human.Time(p.Ended))
 	undecided, err := g.applyCuts(ctx, p, cuts)
 	for _, topic := range undecided {
+		g.undecided = p.Ended
 		g.topicShortfall(topic, "a transaction that was being committed at the recovery point may be partial; --at selects an earlier point")
 	}
 	return err
