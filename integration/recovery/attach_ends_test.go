@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -86,7 +87,7 @@ func TestAttachAfterOrderlyEnd(t *testing.T) {
 	}
 }
 
-// TestAttachFindsADecidablePoint loses a cluster whose librdkafka producer commits without a pause. That library
+// TestAttachFindsADecidablePoint loses a cluster whose librdkafka producers commit without a pause. That library
 // uses one producer epoch for all its transactions.
 func TestAttachFindsADecidablePoint(t *testing.T) {
 	t.Parallel()
@@ -95,17 +96,23 @@ func TestAttachFindsADecidablePoint(t *testing.T) {
 	c := fixture.NewCluster(t, 2, fixture.BackupOptions(store, "lost"))
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	lost := fixture.NewSite(c.Nodes[0], "lost")
-	b := &bank{name: "busy"}
+	b := &bank{name: "busy", producers: 4}
 	for i, topic := range b.topics() {
 		lost.Create(topic, 1, 0, fmt.Sprint("brokers=", i+1))
 	}
 	lost.AwaitNewPoint()
 
 	ctx, cancel := context.WithCancel(lost.Ctx)
+	var producing sync.WaitGroup
+	defer producing.Wait()
 	defer cancel()
-	producer := exec.CommandContext(ctx, "python3", append([]string{"testdata/transfers.py", lost.Bootstrap()}, b.topics()...)...)
-	producer.Env = append(os.Environ(), "PYTHONPATH=../../build/clients/python")
-	lost.Must(producer.Start())
+	for n := range b.producers {
+		args := []string{"testdata/transfers.py", lost.Bootstrap(), fmt.Sprint(b.name, n)}
+		producer := exec.CommandContext(ctx, "python3", append(args, b.topics()...)...)
+		producer.Env = append(os.Environ(), "PYTHONPATH=../../build/clients/python")
+		lost.Must(producer.Start())
+		producing.Go(func() { _ = producer.Wait() }) // it runs until it is killed
+	}
 	lost.Eventually("transactions are committed", func() (bool, error) { return sumOfEnds(lost, b.topics()[0]) > 10, nil })
 
 	var points []string
@@ -114,7 +121,6 @@ func TestAttachFindsADecidablePoint(t *testing.T) {
 	}
 	lost.Must(c.Kill())
 	cancel()
-	_ = producer.Wait() // it was killed
 
 	s := fixture.StartSite(t, fixture.BackupOptions(store, "new"), "new")
 	if r, whole, _ := b.attach(s, ""); r.Code != 0 || whole == 0 {
@@ -125,7 +131,7 @@ func TestAttachFindsADecidablePoint(t *testing.T) {
 		if r.Code != 0 {
 			t.Errorf("--at %s exits with %d:\n%s", at, r.Code, r.Stdout)
 		}
-		t.Logf("point %d decides all transactions: %t", i, r.Code == 0 && !strings.Contains(r.Stdout, "cannot decide"))
+		t.Logf("point %d decides all transactions: %t", i, !strings.Contains(r.Stdout, "cannot decide"))
 	}
 }
 
