@@ -64,6 +64,7 @@ var rules = []rule{
 	{"partition-fenced", status.SeverityError, partitionFenced},
 	{"cluster-id-shared", status.SeverityError, clusterIDShared},
 	{"backup-behind", status.SeverityError, backupOverdue},
+	{"kafka-connection", status.SeverityError, stateOverdue},
 	{"records-lost", status.SeverityWarning, recordsLost},
 	riskRule("lifecycle-doubt", status.SeverityWarning),
 	{"risk-accepted", status.SeverityWarning, riskAccepted},

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -10,10 +11,28 @@ import (
 // restart of a broker.
 const kafkaGrace = 5 * time.Minute
 
-// kafkaConnection finds a cluster state that is not read completely, or not saved.
+const connectionFix = "check kafka.bootstrap_servers and the credentials in kafka.command_config"
+
+// stateOverdue finds a backup that has not reached Kafka for longer than the announced loss, although the broker runs.
+func stateOverdue(m mount) finding {
+	k := m.Kafka
+	if k == nil || m.Backup == nil || m.Backup.State != "on" || (k.Cause != "connection" && k.Cause != "settings") {
+		return finding{}
+	}
+	if !m.lasts(slices.MaxFunc([]time.Time{k.Captured, m.WithoutBroker, m.Started}, time.Time.Compare), announcedLoss(m.Backup)) {
+		return finding{}
+	}
+	return finding{
+		problem: "tierfs has not read the cluster state from Kafka at " + k.BootstrapServers + " for longer than the announced loss, " +
+			"so a recovery may bring back old settings, group offsets and ACLs",
+		fix: connectionFix, detail: k.Error, since: k.Since,
+	}
+}
+
+// kafkaConnection finds the other cases of a cluster state that is not read completely, or not saved.
 func kafkaConnection(m mount) finding {
 	k := m.Kafka
-	if k == nil {
+	if k == nil || stateOverdue(m).problem != "" {
 		return finding{}
 	}
 	f := finding{detail: k.Error, since: k.Since}
@@ -29,7 +48,7 @@ func kafkaConnection(m mount) finding {
 	case !m.lasts(k.Since, kafkaGrace):
 	case k.Cause == "connection":
 		f.problem = "tierfs cannot read the cluster state from Kafka at " + k.BootstrapServers + ", so it misses changes of topics, group offsets and ACLs"
-		f.fix = "start the broker, or check kafka.bootstrap_servers and the credentials in kafka.command_config"
+		f.fix = "start the broker, or " + connectionFix
 	case k.Cause == "incomplete":
 		f.problem = "tierfs cannot read a part of the cluster state from Kafka, and keeps the previous values of that part"
 		f.fix = "grant the ACLs in docs/backup.md#connect-to-a-secured-cluster, or start the broker that is down"

@@ -41,6 +41,8 @@ type Status struct {
 	BrokerID string `json:"broker_id,omitempty"` // Kafka's node.id
 	// BrokerStopped is set if the directory is formatted for Kafka, and no broker has it open.
 	BrokerStopped bool `json:"broker_stopped,omitempty"`
+	// WithoutBroker is when the daemon last found that no broker had the directory open, or zero.
+	WithoutBroker time.Time `json:"-"`
 	// Controller says whether the directory has the metadata log of a KRaft controller. It is nil if
 	// that is unknown.
 	Controller *bool `json:"controller,omitempty"`

@@ -1,6 +1,7 @@
 package clusterstate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,20 @@ func (s *State) Series() Series {
 		return 0
 	}
 	return Series(xxh3.HashString(s.OffsetsTopic))
+}
+
+// LastRead returns the last time at which a mount can have read the state from Kafka. An unchanged state is
+// rarely stored again, but each reading has a point. points are those of the cluster, the oldest first.
+func (s *State) LastRead(points []StoredPoint) time.Time {
+	for _, p := range slices.Backward(points) {
+		if p.Series == s.Series() && p.Ended.After(s.Captured) {
+			return p.Ended
+		}
+	}
+	if len(points) > 0 {
+		return s.Captured
+	}
+	return s.Captured.Add(RefreshIntervals * cmp.Or(s.Interval, time.Minute))
 }
 
 // StoredPoint is a point as a listing shows it.

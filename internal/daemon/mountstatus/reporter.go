@@ -81,6 +81,8 @@ type Reporter struct {
 	wantsCached atomic.Bool             // a request waits for the cached bytes of the topics
 	cached      map[string]int64        // the last result of cachedBytes; only collect uses it
 
+	withoutBroker atomic.Value // [status.Status.WithoutBroker]
+
 	samples    health.Activity
 	throughput throughput
 	limits     *brokerLimits
@@ -213,7 +215,11 @@ func (r *Reporter) addBroker(s *status.Status) {
 	s.Hostname, _ = os.Hostname() // empty after an error
 	meta := r.src.Volume.Identity()
 	s.BrokerID = meta.Node
-	s.BrokerStopped = meta.Cluster != "" && !r.src.Volume.Seeder.Attached().BrokerRuns()
+	if !r.src.Volume.Seeder.Attached().BrokerRuns() {
+		s.BrokerStopped = meta.Cluster != ""
+		r.withoutBroker.Store(time.Now())
+	}
+	s.WithoutBroker, _ = r.withoutBroker.Load().(time.Time)
 	s.Controller = isController(r.src.Volume.Disk.Root)
 	if broker := r.src.Volume.Table.Broker(); broker != nil {
 		s.Layout = string(broker.Kind())

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
@@ -183,7 +184,7 @@ func generateOnce(ctx context.Context, target Target, o Options, done map[string
 	if err := g.selectTopics(ctx, done); err != nil {
 		return nil, err
 	}
-	steps := []func(context.Context) error{g.chooseState, g.applyRevocations, g.readLogs, g.checkBrokers, g.readIntents, g.configure, g.validate}
+	steps := []func(context.Context) error{g.chooseState, g.checkStateAge, g.applyRevocations, g.readLogs, g.checkBrokers, g.readIntents, g.configure, g.validate}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -424,6 +425,25 @@ func (g *generator) chooseState(context.Context) error {
 		} else if f.Part != clusterstate.PartObject { // the catalog has reported that one
 			g.note("the saved cluster state is incomplete: %s", f)
 		}
+	}
+	return nil
+}
+
+// checkStateAge reports a state that the mounts have stopped reading while the brokers continued. With --at
+// TIME, the age of the recovery point counts instead.
+func (g *generator) checkStateAge(ctx context.Context) error {
+	if g.state == nil || !g.At.IsZero() {
+		return nil
+	}
+	points, err := g.catalog.Points(ctx, g.plan.Source.Cluster)
+	if err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+
+	read := g.state.LastRead(points)
+	if g.stored.Lag(ctx, &clusterstate.Point{State: g.state, Ended: read}, time.Time{}, g.sources()) > 0 {
+		g.shortfall("the settings, group offsets and ACLs were last read by %s, and the source continued for longer than the announced loss; "+
+			"check them before the clients start, because a revoked grant or an old retention may be back", human.Time(read))
 	}
 	return nil
 }
