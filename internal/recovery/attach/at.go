@@ -62,6 +62,9 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	byName := candidatesAt(topics, g.point)
 	absent := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil })
 	g.notePointAt(choice, absent)
+	if err := g.checkHidden(ctx, topics); err != nil {
+		return nil, err
+	}
 
 	if lag := g.lagOf(ctx, choice, wanted, logs); lag > 0 {
 		g.shortfall("the last complete recovery point is from %s, which is %s before --at %s", human.Time(g.plan.At), lag.Round(time.Second), g.AtText)
@@ -69,6 +72,29 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	}
 	g.checkEnded(ctx, last, logs)
 	return byName, g.noteSkippedLoss(ctx, choice, wanted)
+}
+
+// checkHidden reports the selected topics that the mounts have never seen in Kafka. Only their absence from
+// a point that could have had them would show that they were created later.
+func (g *generator) checkHidden(ctx context.Context, topics []catalog.Topic) error {
+	saved, _, err := g.catalog.ClusterState(ctx, g.plan.Source.Cluster)
+	if saved == nil {
+		return err
+	}
+
+	var names []string
+	for _, t := range topics {
+		exists := t.Cluster == saved.Cluster && t.Deleted.IsZero()
+		isKnown := saved.Topic(t.ID) != nil || g.state.TopicNamed(t.Name) != nil
+		if exists && !isKnown && g.matches(t.Name) && t.Name != catalog.RemoteLogMetadata {
+			names = append(names, t.Name)
+		}
+	}
+	if len(names) > 0 {
+		g.shortfall("neither the recovery point nor the saved cluster state has %s, which may have existed then; the same command without --at selects it",
+			listSome(distinct(names), ", "))
+	}
+	return nil
 }
 
 // lagOf returns [catalog.Completeness.Lag] of the point for --at.

@@ -81,8 +81,8 @@ func TestChoiceOfThePoint(t *testing.T) {
 		{name: "unknown end", change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[ordersID][2].End = clusterstate.UnknownEnd },
 			want: []string{"orders-1 at 6\n", "orders-2 holds the recovery point back: its end offset could not be read"}},
 		{name: "unread topic", change: func(_ *lostCluster, p []*clusterstate.Point) { delete(p[1].Logs, usersID) }, want: []string{"orders-1 at 6\n"}},
-		{name: "topic created later", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = p[2].State.Topics[:1] },
-			want: []string{"orders-1 at 18\n", "mail users-0 at 0\n", `group "mail" had no offset`, "the recovery point does not have users"}},
+		{name: "topic that the point lacks", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = p[2].State.Topics[:1] },
+			want: []string{"orders-1 at 18\n", "mail users-0 at 0\n", `group "mail" had no offset`, "incomplete: users: the recovery point does not have this topic"}},
 		{name: "topic that the writer could not describe", change: func(_ *lostCluster, p []*clusterstate.Point) {
 			p[2].State.Topics = p[2].State.Topics[:1]
 			p[2].State.Failures = []clusterstate.Failure{{Part: clusterstate.PartTopics}}

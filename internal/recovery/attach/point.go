@@ -17,8 +17,6 @@ import (
 // pointScope has the topics for which a recovery point must be complete.
 type pointScope struct {
 	logs []catalog.Extent
-	// names has the name in the target of each topic in logs, by its id.
-	names map[string]string
 	// ignored has the names of the selected topics that do not count.
 	ignored []string
 }
@@ -29,7 +27,6 @@ func (s *pointScope) add(t *attachplan.Topic, logs []catalog.Extent) {
 		s.ignored = append(s.ignored, t.Name)
 		return
 	}
-	s.names[t.SourceID] = t.Name
 	s.logs = append(s.logs, logs...)
 }
 
@@ -86,13 +83,13 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	}
 	g.plan.RecoveryPoint.Captured = choice.Point.OffsetsRead().UTC()
 	g.noteAge(scope, choice.Point.OffsetsRead())
-	g.noteUncovered(scope, choice.Point)
+	g.noteUncovered(scope, choice.Point, hasGroups || hasProgress)
 	return choice.Point, nil
 }
 
 // findPoint looks for a point for the planned topics, those of an interrupted run, and others.
 func (g *generator) findPoint(ctx context.Context, others []catalog.Extent) (*pointScope, catalog.PointChoice, error) {
-	scope := &pointScope{names: map[string]string{}}
+	scope := &pointScope{}
 	for _, d := range g.drafts {
 		scope.addDraft(d)
 	}
@@ -200,21 +197,24 @@ func (g *generator) noteAge(scope *pointScope, captured time.Time) {
 	}
 }
 
-// noteUncovered notes the selected topics about which the point guarantees nothing.
-func (g *generator) noteUncovered(scope *pointScope, p *clusterstate.Point) {
+// noteUncovered reports the selected topics about which the point guarantees nothing. resumes is set if
+// applications resume at the point.
+func (g *generator) noteUncovered(scope *pointScope, p *clusterstate.Point, resumes bool) {
 	if len(scope.ignored) > 0 {
 		g.noteOffsets("the recovery point was chosen without regard to %s, so a pipeline that writes there may skip records",
 			listSome(distinct(scope.ignored), ", "))
 	}
-	var unknown []string
-	for _, e := range scope.logs {
-		if _, known := p.Logs[e.TopicID]; !known {
-			unknown = append(unknown, scope.names[e.TopicID])
+	for _, d := range g.drafts {
+		if resumes && d.isUncovered(p) && !slices.Contains(scope.ignored, d.Name) {
+			g.topicShortfall(d.Name, "the recovery point does not have this topic, which may be older, so a pipeline that writes there may skip records")
 		}
 	}
-	// Kafka silently omits the topics that a client may not describe.
-	if len(unknown) > 0 {
-		g.noteOffsets("the recovery point does not have %s; unless such a topic was created later, a pipeline that writes there may skip records",
-			listSome(distinct(unknown), ", "))
-	}
+}
+
+// isUncovered reports whether a point lacks a topic that is not known to be newer. Kafka silently omits the
+// topics that a client may not describe.
+func (d *draft) isUncovered(p *clusterstate.Point) bool {
+	isOlder := func(r resolved) bool { return r.Start < r.End && r.Oldest.Before(p.State.Captured) }
+	_, isCovered := p.Logs[d.SourceID]
+	return !isCovered && (d.source.saved == nil || slices.ContainsFunc(d.logs, isOlder))
 }
