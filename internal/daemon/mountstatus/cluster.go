@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
@@ -36,8 +38,9 @@ func (r *Reporter) newPublisher() *publisher {
 			_, err := r.src.Conn.Failing()
 			return err != nil
 		},
-		DiskStalled: r.src.Disk.Stalled,
-		Uploads:     func() *summary.Uploads { return SampleUploads(r.src.Volume) },
+		DiskStalled:  r.src.Disk.Stalled,
+		Checkpointed: func() time.Time { return linux.ModTime(r.src.Volume.Disk.Root, bucket.WatermarkFile) },
+		Uploads:      func() *summary.Uploads { return SampleUploads(r.src.Volume) },
 		Summary: func() *summary.Summary {
 			c := r.latest()
 			s := summarize(&c.status)

@@ -1,6 +1,7 @@
 package mountstatus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -53,6 +54,9 @@ type publisher struct {
 	// Uploads completes a summary that is about to be written. It may be nil, and may wait for the
 	// disk.
 	Uploads func() *summary.Uploads
+	// Checkpointed returns when the broker last wrote its high watermarks, or zero. It may be nil, and may
+	// wait for the disk.
+	Checkpointed func() time.Time
 	// DiskStalled reports whether the mount's disk is stalled.
 	DiskStalled func() bool
 	// StoreFails reports whether the mount's other requests to the store are failing.
@@ -153,6 +157,11 @@ func (p *publisher) dateBrokerChange(ctx context.Context, s *summary.Summary, no
 		ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 		defer cancel()
 		last, _ = summary.Read(ctx, p.Store, objstore.Info{Key: summary.Key(p.Prefix, p.Volume)}) // the time is then unknown
+
+		// The broker may have ended long ago, together with the previous mount.
+		if p.Checkpointed != nil {
+			now = clock.NotAfter(cmp.Or(p.Checkpointed(), now), now)
+		}
 	}
 	if last != nil && last.VolumeID == s.VolumeID {
 		s.BrokerChanged = last.BrokerChanged
