@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
@@ -13,8 +14,10 @@ import (
 )
 
 // A replaced machine easily lacks the identity. A volume that has never uploaded therefore uploads nothing in the
-// clear if another volume of its cluster encrypts. Other volumes continue, so that an operator can turn
-// encryption on broker by broker.
+// clear if another volume of its cluster encrypts. Other volumes continue for rolloutPeriod, so that an operator can
+// turn encryption on broker by broker.
+
+const rolloutPeriod = 24 * time.Hour
 
 // plainVerdict is the result of [Ring.checkPlainUploads].
 type plainVerdict struct {
@@ -22,6 +25,8 @@ type plainVerdict struct {
 	// isFinal is set unless the store has keys and the volume has no cluster id yet.
 	isFinal     bool
 	encryptedBy string // a volume that forbids plain uploads, or ""
+	// allPlainAt is the time of the last check at which no volume of the cluster encrypted, or zero.
+	allPlainAt time.Time
 }
 
 func (v plainVerdict) refusal() error {
@@ -51,7 +56,7 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 	if settings.DecryptOnly || r.MustEncrypt() {
 		return nil
 	}
-	_, names, err := r.bucket.list(ctx)
+	objects, names, err := r.bucket.list(ctx)
 	isDenied := errors.Is(err, objstore.ErrAuth) // the credentials may be limited to the volume
 	if err != nil && !isDenied {
 		return err
@@ -59,7 +64,7 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 
 	verdict := plainVerdict{isKnown: true, isFinal: true}
 	if v != nil && (isDenied || len(names) > 0) {
-		verdict, err = r.judgePlainUploads(ctx, v)
+		verdict, err = r.judgePlainUploads(ctx, v, objects)
 		if err != nil {
 			return err
 		}
@@ -71,13 +76,14 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 		s.warning = ""
 		if len(names) > 0 && verdict.encryptedBy == "" {
 			s.warning = "the store has encryption keys, but this volume has no identity and uploads in the clear; " +
-				"set encryption.identity_file, or set encryption.decrypt_only if that is intended"
+				"it stops a day after its cluster has begun to encrypt; set encryption.identity_file, or set encryption.decrypt_only if that is intended"
 		}
 	})
 	return nil
 }
 
-func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, error) {
+// judgePlainUploads decides about a volume, given the store's key objects. There are none if they may not be listed.
+func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume, keys map[string]objstore.Info) (plainVerdict, error) {
 	name, id, cluster := v.Identity()
 	verdict := plainVerdict{isKnown: true, isFinal: cluster != ""}
 	if cluster == "" {
@@ -86,31 +92,56 @@ func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, 
 
 	// A manifest from before the directory was formatted has no cluster id, and so does not count as an upload.
 	own, err := bucket.ReadManifest[bucket.VolumeManifest](ctx, bucket.Plain(r.bucket.store), objstore.Info{Key: bucket.VolumeManifestKey(r.prefix, name)})
-	if err == nil && own.Volume == id && kafka.ParseMeta(own.Files[bucket.MetaFile])["cluster.id"] == cluster {
-		return verdict, nil
-	}
 	if objstore.IsOutage(err) || errors.Is(err, objstore.ErrAuth) { // credentials that do not work yet prove nothing
 		return verdict, err
 	}
+	hasUploaded := err == nil && own.Volume == id && kafka.ParseMeta(own.Files[bucket.MetaFile])["cluster.id"] == cluster
 
+	other, err := r.findEncrypting(ctx, name, cluster)
+	if err != nil {
+		return verdict, err
+	}
+	r.mu.Lock()
+	verdict.allPlainAt = r.state.plain.allPlainAt
+	r.mu.Unlock()
+	if other == "" {
+		verdict.allPlainAt = time.Now()
+	} else if !hasUploaded || isRolloutOver(keys, verdict.allPlainAt) {
+		verdict.encryptedBy = other
+	}
+	return verdict, nil
+}
+
+// isRolloutOver reports whether a cluster that encrypts has done so for rolloutPeriod. It has begun with
+// the oldest key, unless that is another cluster's.
+func isRolloutOver(keys map[string]objstore.Info, allPlainAt time.Time) bool {
+	for _, o := range keys {
+		if time.Since(o.Modified) > rolloutPeriod {
+			return time.Since(allPlainAt) > rolloutPeriod
+		}
+	}
+	return false
+}
+
+// findEncrypting returns a volume of the cluster that encrypts, or "". own is the name of the ring's volume.
+func (r *Ring) findEncrypting(ctx context.Context, own, cluster string) (string, error) {
 	volumes, err := bucket.PagerBelow(r.bucket.store, r.prefix).Directories(ctx)
 	if errors.Is(err, objstore.ErrAuth) {
-		volumes = []string{name} // its earlier disk may have encrypted
+		volumes = []string{own} // its earlier disk may have encrypted
 	} else if err != nil {
-		return verdict, err
+		return "", err
 	}
 
 	for _, other := range volumes {
 		encrypts, err := r.encryptsFor(ctx, other, cluster)
 		if err != nil && !errors.Is(err, objstore.ErrAuth) {
-			return verdict, err
+			return "", err
 		}
 		if encrypts {
-			verdict.encryptedBy = other
-			break
+			return other, nil
 		}
 	}
-	return verdict, nil
+	return "", nil
 }
 
 // encryptsFor reports whether a volume has an encrypted manifest, and is not known to be of another cluster.
