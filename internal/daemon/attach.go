@@ -9,12 +9,10 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/admin"
-	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
 	"github.com/tierfs/tierfs/internal/daemon/storeconn"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/location"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachdir"
@@ -39,9 +37,6 @@ func newAttachCommands(live *liveSettings, volume *volume.Volume, conn *storecon
 		Volume: volume, Store: conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c),
 		LogDir: c.Mount.Mountpoint, Put: a.putCopy, OpenSource: a.openSource, Log: log,
 		Concurrency: func() int { return live.current().Upload.Concurrency },
-		ImportKeys: func(ctx context.Context, keys ...*codec.Key) error {
-			return keystore.Import(ctx, conn.Checks.Keys(), keys...)
-		},
 	})
 	return a
 }

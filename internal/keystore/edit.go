@@ -3,7 +3,6 @@ package keystore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 type Info struct {
 	Name string `json:"name"`
 	// State is "active", "retired" (replaced by a rotation), "decrypt_only" (without a MAC of the
-	// identity), "imported" (by an attach) or "unreadable".
+	// identity), "imported" (by an attach of 0.10.0 or earlier) or "unreadable".
 	State      string    `json:"state"`
 	Generation uint64    `json:"generation,omitempty"`
 	Created    time.Time `json:"created,omitzero"`
@@ -227,56 +226,4 @@ func (r *Ring) Rotate(ctx context.Context) error {
 		_, err := r.create(ctx, nil, generation+1, union(s.Recipients, r.ids.recipients()...))
 		return err
 	})
-}
-
-// Import stores keys of another prefix among those of a mount's store, where they only decrypt. It
-// skips the keys that the store has already. The recipients are those of the store's active key.
-func Import(ctx context.Context, own codec.Keys, keys ...*codec.Key) error {
-	keys = slices.DeleteFunc(slices.Clone(keys), func(k *codec.Key) bool {
-		return slices.ContainsFunc(own.Loaded(), func(have *codec.Key) bool { return have.Name() == k.Name() })
-	})
-	if len(keys) == 0 {
-		return nil
-	}
-	r, ok := own.(*Ring)
-	if !ok {
-		return ErrNeedsIdentity
-	}
-	return r.edit(ctx, true, func(s Settings, list entries) error { return r.importKeys(ctx, s, list, keys) })
-}
-
-func (r *Ring) importKeys(ctx context.Context, s Settings, list entries, keys []*codec.Key) error {
-	r.mu.Lock()
-	volume := r.volume
-	r.mu.Unlock()
-	if volume == nil || volume.Misplaced() {
-		return errors.New("only a mount at its own location can import keys")
-	}
-	active, err := choose(list, r.ids, s.DecryptOnly)
-	if err != nil {
-		return err
-	}
-	recipients := union(s.Recipients, r.ids.recipients()...)
-	if active != nil {
-		recipients = active.best.recipients
-	}
-	for _, key := range keys {
-		if e := list.find(key.Name()); e != nil && e.best == nil {
-			return cannotOpen(e.name, e.err, r.ids)
-		} else if e != nil {
-			continue
-		}
-		f := &keyFile{key: key, revision: 1, created: time.Now(), recipients: recipients}
-		object, err := f.seal()
-		if err != nil {
-			return err
-		}
-		for _, dir := range r.bucket.dirs { // other mounts import the same key at the same time
-			if _, err := r.bucket.put(ctx, dir, key.Name(), object, false); err != nil {
-				return err
-			}
-		}
-		r.known[key.Name()] = object
-	}
-	return nil
 }

@@ -3,8 +3,6 @@ package keystore
 import (
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/internal/bucket/codec"
 )
 
 func errorOf(_ int, err error) error { return err }
@@ -79,16 +77,18 @@ func TestRemovedRecipientStaysRemoved(t *testing.T) {
 	})
 }
 
-func TestImport(t *testing.T) {
+// An attach of 0.10.0 has stored the keys of its source with generation 0.
+func TestImportedKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f fixture) {
 		s, source := using(t, newIdentity(t)), fixture{t, f.store, "source", "source"}
 		foreign, r := source.active(source.mount(s, newDisk(t))), f.mount(s, newDisk(t))
 		own := f.active(r)
 		key, err := r.Other(f.store, "source").Lookup(t.Context(), foreign.Name())
 		must(t, err)
-		failsWith(t, Import(t.Context(), f.command(s), key), "only a mount")
-		failsWith(t, Import(t.Context(), codec.StaticKeys(nil), key), "no identity")
-		must(t, Import(t.Context(), r, key))
+		imported := &keyFile{key: key, revision: 1, recipients: r.state.ids.recipients()}
+		object, err := imported.seal()
+		must(t, err)
+		f.put(f.objectKey(key), object)
 		infos, err := r.List(t.Context())
 		if err != nil || len(infos) != 2 || infos[0].State != "imported" || !f.opens(s, foreign) || f.active(r).Name() != own.Name() {
 			t.Errorf("got %+v, %v", infos, err)

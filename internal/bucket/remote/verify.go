@@ -50,13 +50,21 @@ func confirm(key string, read func() (digest marker.Digest, intact bool, err err
 // Verify reports whether the stored segment has the marker's digest. It reads the whole object in
 // constant memory, and depends on no index.
 func (s Segment) Verify(ctx context.Context, store *bucket.Bucket) (bool, error) {
-	return confirm(s.Key(), func() (marker.Digest, bool, error) {
-		digest, err := s.StrictReader(store).copyTo(ctx, io.Discard)
+	_, intact, err := s.PlainDigest(ctx, store)
+	return intact, err
+}
+
+// PlainDigest is [Segment.Verify] that also returns the segment's XXH3-128, which the marker of an
+// encrypted upload does not reveal.
+func (s Segment) PlainDigest(ctx context.Context, store *bucket.Bucket) (digest marker.Digest, intact bool, err error) {
+	intact, err = confirm(s.Key(), func() (_ marker.Digest, _ bool, err error) {
+		digest, err = s.StrictReader(store).copyTo(ctx, io.Discard)
 		if errors.Is(err, ErrCorrupt) { // the digest is that of the bytes before the damage
 			return digest, false, nil
 		}
 		return digest, s.HasDigest(store, digest), err
 	})
+	return digest, intact, err
 }
 
 // RebuildBlockChecksums computes the block checksums from the whole stored segment. It returns nil if the

@@ -79,8 +79,12 @@ func (g *generator) readLogs(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", g.Source.URL, err)
 	}
 	encrypts := g.targetEncrypts(ctx)
+	sharesKeys := g.sharesKeys(ctx)
 	for _, d := range g.drafts {
 		slices.Sort(d.problems)
+		if !sharesKeys {
+			d.copyEncrypted()
+		}
 		g.planPartitions(d)
 		hasUnencrypted := func(r resolved) bool { return r.Unencrypted > 0 }
 		if encrypts && g.references() && slices.ContainsFunc(d.logs, hasUnencrypted) {
@@ -103,6 +107,27 @@ func (g *generator) targetEncrypts(ctx context.Context) bool {
 // references reports whether the target's mounts can reference the source's shared objects.
 func (g *generator) references() bool {
 	return !slices.ContainsFunc(g.target.Stores, func(s Store) bool { return s.bucket() != g.Source.bucket() })
+}
+
+// sharesKeys reports whether the target's stores have all keys of the source.
+func (g *generator) sharesKeys(ctx context.Context) bool {
+	for _, key := range g.Source.Store.Keys().Loaded() {
+		for _, s := range g.target.Stores {
+			if _, err := s.Store.Keys().Lookup(ctx, key.Name()); err != nil {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// copyEncrypted accounts for a target that copies the encrypted segments, because it lacks their keys.
+func (d *draft) copyEncrypted() {
+	for i := range d.logs {
+		r := &d.logs[i]
+		r.Private += r.Shared - r.Unencrypted
+		r.Shared = r.Unencrypted
+	}
 }
 
 // partitionCount returns the number of partitions that the topic is known to have had.

@@ -121,7 +121,7 @@ func (b *broker) start() *broker {
 	must(t, b.v.Owner.Check(t.Context()))
 	must(t, b.v.Owner.Heartbeat(t.Context()))
 	b.mount = New(Options{
-		Volume: b.v, Store: b.keyed(), ImportKeys: b.ring.add, Prefix: b.prefix, SharePrefix: b.prefix, LogDir: b.dir, Log: slog.New(slog.DiscardHandler),
+		Volume: b.v, Store: b.keyed(), Prefix: b.prefix, SharePrefix: b.prefix, LogDir: b.dir, Log: slog.New(slog.DiscardHandler),
 		Put: func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
 			return objstore.PutVerified(ctx, b.store, key, body, objstore.PutOptions{Metadata: metadata}, objstore.Features{}, false)
 		},

@@ -19,8 +19,8 @@ import (
 var errDamaged = errors.New("the object is missing or damaged")
 
 // copySegment copies the objects of a piece's upload into the mount's store. They stay unchanged,
-// unless only to is encrypted. The segment's object comes last, and appears only if it has the
-// marker's digest. A damaged sidecar object is not copied.
+// unless they are foreign or only to is encrypted. The segment's object comes last, and appears
+// only if it has the marker's digest. A damaged sidecar object is not copied.
 func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment) error {
 	c := p.segment.Copies[0]
 	from := remote.Of(*c.Registration, c.Marker)
@@ -33,8 +33,8 @@ func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment)
 		}
 		return err
 	}
-	if remote.IsEncrypted(to.Marker) && !remote.IsEncrypted(from.Marker) {
-		return failed(bucket.LogSuffix, d.encryptSegment(ctx, p, from, to))
+	if to.Marker.LogHash != from.Marker.LogHash { // the digest depends on the key
+		return failed(bucket.LogSuffix, d.encodeSegment(ctx, p, from, to))
 	}
 	for _, suffix := range bucket.Suffixes(c.Marker, d.Volume.Table.Broker().SidecarSuffixes()) {
 		if err := d.copyObject(ctx, p, from, to, suffix); err != nil {

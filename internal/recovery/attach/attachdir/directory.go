@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/marker"
 )
 
 const (
@@ -40,11 +41,14 @@ type directory struct {
 	log          *catalog.Reader // empty if the plan takes nothing from the store
 	whole, local []piece
 	key          *codec.Key // the active key of the mount's store, or nil
+	// foreign has the plain digests of the segments whose keys the mount's store lacks, by their keyed digests.
+	foreign map[marker.Digest]marker.Digest
 }
 
 func newDirectory(r *request, e attachplan.Entry) *directory {
 	b := bounds{uint64(e.Partition.Start), uint64(e.Partition.End), noTimeLimit}
-	return &directory{request: r, Entry: e, bounds: b, log: &catalog.Reader{Log: &catalog.Log{Layout: layout.Kafka}}}
+	empty := &catalog.Reader{Log: &catalog.Log{Layout: layout.Kafka}}
+	return &directory{request: r, Entry: e, bounds: b, log: empty, foreign: map[marker.Digest]marker.Digest{}}
 }
 
 // load finds the partition's log. clone is the only volume that has the topic, or nil.
@@ -138,10 +142,10 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Reader, r *seed.Reque
 	records := make(bucket.Markers, len(d.whole))
 	origins := make([]bucket.Registration, len(d.whole))
 	for i, p := range d.whole {
-		records[i] = m.Records[p.index]
+		records[i] = d.plainMarker(m.Records[p.index])
 		origins[i].Shift = r.Origins[p.index].Shift.Then(d.shift())
 		origins[i].SourceEnd = d.end
-		if d.source.Own {
+		if d.source.Own && !d.isForeign(p) {
 			origins[i].Shared = r.Origins[p.index].Shared
 		}
 		if origins[i].Shared == "" && d.key != nil && !remote.IsEncrypted(records[i]) {

@@ -20,47 +20,9 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// prepareKeys looks up the key for the directory's copies. If the directory has encrypted segments,
-// it also gives the mount's store their keys, so that the topic outlives the source's prefix.
-func (d *directory) prepareKeys(ctx context.Context) (err error) {
-	d.key, err = d.Store.Keys().Active(ctx)
-	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(d.whole, func(p piece) bool { return remote.IsEncrypted(p.segment.Copies[0].Marker) })
-	if i < 0 {
-		return nil
-	}
-	release, err := d.reserve(ctx, d.whole[i])
-	if err != nil {
-		return err
-	}
-	defer release()
-	// A read loads the source's keys, which its manifests have not done if they are plain.
-	if _, err := d.log.Sidecars(ctx, d.whole[i].index); err != nil {
-		return err
-	}
-	missing := slices.DeleteFunc(slices.Clone(d.source.Store.Keys().Loaded()), func(k *codec.Key) bool {
-		return slices.ContainsFunc(d.Store.Keys().Loaded(), func(have *codec.Key) bool {
-			return have.Name() == k.Name()
-		})
-	})
-	missing, err = d.keysInUse(ctx, missing)
-	switch {
-	case err != nil, len(missing) == 0:
-		return err
-	case d.ImportKeys == nil:
-		return fmt.Errorf("%w: this mount lacks the store key %s of %s", codec.ErrKey, missing[0].Name(), d.plan.Source.Store)
-	}
-	if err := d.ImportKeys(ctx, missing...); err != nil {
-		return fmt.Errorf("import the encryption keys of %s: %w", d.plan.Source.Store, err)
-	}
-	return nil
-}
-
-// encryptSegment puts the objects of to, given an upload of the piece that is not encrypted. It needs
+// encodeSegment puts the objects of to, given an upload of the piece that is plain or foreign. It needs
 // no disk space, and instead downloads a large segment several times.
-func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote.Segment) (err error) {
+func (d *directory) encodeSegment(ctx context.Context, p piece, from, to remote.Segment) (err error) {
 	release, err := d.reserveLong(ctx, p)
 	if err != nil {
 		return err
@@ -70,7 +32,8 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err != nil {
 		return asDamage(err)
 	}
-	r := &objectReader{ctx: ctx, store: d.source.Store, decoded: from.Reader(d.source.Store), size: from.Marker.Size, digest: &from.Marker.LogHash, hash: xxh3.New()}
+	digest := d.plainMarker(from.Marker).LogHash
+	r := &objectReader{ctx: ctx, store: d.source.Store, decoded: from.Reader(d.source.Store), size: from.Marker.Size, digest: &digest, hash: xxh3.New()}
 	defer r.close()
 	defer func() {
 		if err != nil {

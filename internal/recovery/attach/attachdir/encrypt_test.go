@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/bucket/codec"
+	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/objstore/sim"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
@@ -64,34 +65,68 @@ func TestCopiesAreEncrypted(t *testing.T) {
 	}
 }
 
-// The target reads referenced and copied segments with its own keys.
-func TestKeysAreImported(t *testing.T) {
-	src := &broker{ring: newRing(t)}
-	plan, r, want := newEncodedSource(t, src)
-	if r.Unencrypted != 0 {
-		t.Errorf("resolved %+v", r)
-	}
-	for _, b := range []*broker{{store: src.store}, {store: sim.New(sim.Options{}), from: src.store}} {
-		b.ring, b.fromRing, b.prefix, b.name, b.cluster, b.node = newRing(t), src.ring, "q", "a", "fresh", 1
-		b.format(t).start().prepare(plan)
-		b.verify(plan, want)
-	}
-	b := (&broker{store: sim.New(sim.Options{}), from: src.store, fromRing: src.ring, name: "a", cluster: "fresh", node: 1}).format(t).start()
-	if why := b.refusal(plan); !strings.Contains(why, "import the encryption keys") || b.has("new-0") {
-		t.Errorf("without keys of its own: %s", why)
+// A store key opens all topics of its store, so the target must read its topic without the source's keys.
+func TestTargetGetsNoKeyOfTheSource(t *testing.T) {
+	for name, c := range map[string]struct{ sameBucket, plain, compress bool }{
+		"another prefix": {sameBucket: true},
+		"another bucket": {compress: true},
+		"a plain target": {sameBucket: true, plain: true, compress: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			src := &broker{ring: newRing(t), compress: c.compress}
+			plan, _, want := newEncodedSource(t, src)
+			store, from, keyRing := sim.New(sim.Options{}), src.store, newRing(t)
+			if c.sameBucket {
+				store, from = src.store, nil
+			}
+			if c.plain {
+				keyRing = nil
+			}
+			before := keys(store, ".log")
+
+			for i, name := range []string{"a", "b"} {
+				b := &broker{store: store, from: from, ring: keyRing, fromRing: src.ring, prefix: "q", name: name, cluster: "fresh", node: int32(i + 1)}
+				b.format(t).start().prepare(plan)
+				b.verify(plan, want)
+			}
+			copies := slices.DeleteFunc(keys(store, ".log"), func(key string) bool { return slices.Contains(before, key) })
+			if len(copies) != 3 || (!c.plain && len(keyRing.Loaded()) != 1) {
+				t.Fatalf("the replicas have the copies %q, or a key of the source", copies)
+			}
+			if content, _ := store.Bytes(copies[0]); codec.IsEncrypted(content) == c.plain {
+				t.Errorf("the copy is encrypted: %t", c.plain)
+			}
+		})
 	}
 }
 
-// The target gets the keys of the attached segments, and no other key of the source.
-func TestOnlyNeededKeysAreImported(t *testing.T) {
-	src := &broker{ring: &ring{keys: slices.Concat(newRing(t).keys, newRing(t).keys, newRing(t).keys)}, rotates: true}
+// A target references the segments whose key it has, as after an import by an earlier version.
+func TestOnlySegmentsOfOtherKeysAreCopied(t *testing.T) {
+	src := &broker{ring: &ring{keys: slices.Concat(newRing(t).keys, newRing(t).keys)}, rotates: true}
 	plan, _, want := newEncodedSource(t, src)
-	b := &broker{store: sim.New(sim.Options{}), from: src.store, ring: newRing(t), fromRing: src.ring, name: "a", cluster: "fresh", node: 1}
+	before := len(keys(src.store, ".log"))
+	keyRing := &ring{keys: append(newRing(t).keys, src.ring.keys[0])}
+	b := &broker{store: src.store, ring: keyRing, fromRing: src.ring, prefix: "q", name: "a", cluster: "fresh", node: 1}
 	b.format(t).start().prepare(plan)
 	b.verify(plan, want)
-	for i, key := range src.ring.keys {
-		if has := slices.Contains(b.ring.Loaded(), key); has != (i < 2) {
-			t.Errorf("the target has key %d: %t", i, has)
-		}
+	if copies := len(keys(src.store, ".log")) - before; copies == 0 || copies == 3 {
+		t.Errorf("%d of 3 segments are copied", copies)
+	}
+}
+
+// The digest of a copy must not vouch for a damaged source.
+func TestDamagedSegmentIsNotEncryptedAgain(t *testing.T) {
+	src := &broker{ring: newRing(t)}
+	plan, _, _ := newEncodedSource(t, src)
+	key := keys(src.store, ".log")[1]
+	content, _ := src.store.Bytes(key)
+	content = slices.Clone(content)
+	content[len(content)-1] ^= 1
+	_, err := src.store.Put(t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})
+	must(t, err)
+
+	b := &broker{store: src.store, ring: newRing(t), fromRing: src.ring, prefix: "q", name: "a", cluster: "fresh", node: 1}
+	if why := b.format(t).start().refusal(plan); !strings.Contains(why, "the source has changed") || b.has("new-0") {
+		t.Errorf("the refusal is %q", why)
 	}
 }

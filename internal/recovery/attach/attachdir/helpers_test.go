@@ -26,16 +26,6 @@ func (r *ring) Lookup(ctx context.Context, name string) (*codec.Key, error) {
 	return codec.StaticKeys(r.Loaded()).Lookup(ctx, name)
 }
 
-func (r *ring) add(_ context.Context, keys ...*codec.Key) error {
-	if r == nil {
-		return codec.ErrKey
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.keys = append(r.keys, keys...)
-	return nil
-}
-
 // rotate makes the second key the active one, and the active key the second.
 func (r *ring) rotate() {
 	r.mu.Lock()

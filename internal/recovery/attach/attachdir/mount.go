@@ -11,7 +11,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
-	"github.com/tierfs/tierfs/internal/bucket/codec"
 	"github.com/tierfs/tierfs/internal/objstore"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 	"github.com/tierfs/tierfs/internal/volume"
@@ -29,9 +28,6 @@ type Options struct {
 	Put func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error
 	// Concurrency returns upload.concurrency, which also limits the copies. It may be nil.
 	Concurrency func() int
-	// ImportKeys stores keys of a source among those of Store, for decryption only. It skips the keys
-	// that Store has. If it is nil, a source with other keys is refused.
-	ImportKeys func(ctx context.Context, keys ...*codec.Key) error
 	// OpenSource opens the store with the given URL.
 	OpenSource func(ctx context.Context, url string) (Source, error)
 	Log        *slog.Logger

@@ -251,6 +251,13 @@ func (c *counter) expect(steps int64) {
 	c.total = c.done + steps
 }
 
+// extend adds steps that were not expected.
+func (c *counter) extend(steps int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.total += steps
+}
+
 func (c *counter) step() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
