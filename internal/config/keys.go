@@ -123,6 +123,13 @@ func (k key) setValue(v any) error {
 		if p, ok := field.(*[]string); ok {
 			return setStrings(p, v)
 		}
+		if k.path == "kafka.bootstrap_servers" {
+			var servers []string
+			if err := setStrings(&servers, v); err != nil {
+				return err
+			}
+			return k.setText(strings.Join(servers, ","))
+		}
 	}
 	return k.wrongType()
 }
