@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -65,6 +66,7 @@ func (p *program) checkStore(ctx context.Context, flags *settingFlags, o drill.O
 	if asJSON {
 		return errors.Join(err, report.JSON(p.stdout, result))
 	}
-	report.Drill(p.advice.Writer(p.stdout), result)
-	return err
+	out := bufio.NewWriter(p.stdout) // keeps the first error of a write
+	report.Drill(p.advice.Writer(out), result)
+	return errors.Join(err, out.Flush())
 }
