@@ -40,9 +40,18 @@ func (d *denials) has(r Permission) bool { return slices.Contains(d.permissions,
 // operation was denied, the credentials themselves are wrong, and the first denial is returned
 // alone.
 func (d *denials) err(s Store) error {
-	if d.first == nil || (d.has(PermissionPut) && d.has(PermissionList) && d.has(PermissionDelete)) {
-		return d.first
+	first := d.first
+	var guess string
+	if denial, ok := errors.AsType[guessedDenial](first); ok {
+		guess = denial.Guess()
 	}
+	if guess != "" && len(d.permissions) > 1 { // the guess explains only one denial
+		first = reworded{first, strings.Replace(first.Error(), guess+": ", "", 1)}
+	}
+	if first == nil || (d.has(PermissionPut) && d.has(PermissionList) && d.has(PermissionDelete)) {
+		return first
+	}
+
 	var names []string
 	for _, r := range d.permissions {
 		name := string(r)
@@ -52,15 +61,31 @@ func (d *denials) err(s Store) error {
 		names = append(names, name)
 	}
 	what := "the credentials lack " + strings.Join(names, ", ")
-	if d.has(PermissionPut) && !d.has(PermissionGet) {
+	if d.has(PermissionPut) && !d.has(PermissionGet) && !d.has(PermissionList) {
 		what = "the credentials may read but not write: they lack " + strings.Join(names, ", ")
 	}
-	var denial interface{ MayNeedHeader() bool }
-	if len(names) == 1 && errors.As(d.first, &denial) && denial.MayNeedHeader() {
+	if guess != "" && len(names) == 1 {
 		what = "only " + names[0] + " is denied"
 	}
-	return fmt.Errorf("%w (%s)", d.first, what)
+	return fmt.Errorf("%w (%s)", first, what)
 }
+
+// guessedDenial is a denial whose message guesses at another cause than a missing permission, unless
+// Guess returns "".
+type guessedDenial interface {
+	error
+	Guess() string
+}
+
+// reworded is an error with another message.
+type reworded struct {
+	cause   error
+	message string
+}
+
+func (e reworded) Error() string { return e.message }
+
+func (e reworded) Unwrap() error { return e.cause }
 
 // fixedScratch is the last component of the scratch key for credentials that may not delete. Every
 // probe uses the same key, so only one object is left behind. The content is constant too, because

@@ -40,6 +40,9 @@ func TestLimits(t *testing.T) {
 		{507, "XMinioStorageFull", "Storage backend has reached its minimum free drive threshold.", objstore.ErrFull},
 		{403, "QuotaExceeded", "", objstore.ErrFull},
 		{403, "AccessDenied", "Cannot upload files, storage cap exceeded.", objstore.ErrFull},
+		{400, "InvalidRequest", "Bucket quota exceeded: current=9, limit=8", objstore.ErrFull},
+		{403, "AccessDenied", "Forbidden: Bucket size quota is reached, maximum total size of objects for this bucket: 8", objstore.ErrFull},
+		{403, "AccessDenied", "Forbidden: Object quota is reached, maximum objects for this bucket: 8", objstore.ErrFull},
 		{400, "MaxVersionsExceeded", "You've exceeded the limit on the number of versions", objstore.ErrVersionLimit},
 	} {
 		var puts atomic.Int64

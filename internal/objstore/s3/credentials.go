@@ -210,6 +210,11 @@ func (c *chain) own(ctx context.Context) (aws.Credentials, error) {
 	if err != nil {
 		return found, credentialsError{err, sourceOf(provider), had}
 	}
+
+	// A Kubernetes Secret or an environment file easily adds a line break.
+	found.AccessKeyID = strings.TrimSpace(found.AccessKeyID)
+	found.SecretAccessKey = strings.TrimRight(found.SecretAccessKey, "\r\n")
+	found.SessionToken = strings.TrimSpace(found.SessionToken)
 	return found, nil
 }
 

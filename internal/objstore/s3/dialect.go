@@ -66,6 +66,7 @@ type refusal struct {
 	op            string
 	status        int
 	code, message string
+	guess         string // see [Store.guessDenial]
 }
 
 func (r refusal) Unwrap() error { return r.error }

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,6 +104,7 @@ func (s *Store) classify(op string, err error) error {
 	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
 		r.code, r.message = transport.OneLine(apiErr.ErrorCode()), transport.OneLine(apiErr.ErrorMessage())
 	}
+	r.guess = s.guessDenial(r)
 	text, kind := s.classifyRefusal(r)
 	r.error = fmt.Errorf("%w: %s", kind, s.origins.Replace(text))
 	return objstore.WithRetryAfter(r, transport.RetryAfter(header))
@@ -156,12 +158,7 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 		if c.kind == objstore.ErrConfig && strings.HasPrefix(c.hint, "store.s3.bucket") {
 			c.hint += fmt.Sprintf(" %q", s.cfg.Bucket)
 		}
-		if r.MayNeedHeader() {
-			c.hint = s.deniedPutHint()
-		}
-		if r.op == "delete" && code == "AccessDenied" {
-			c.hint = deniedDeleteHint
-		}
+		c.hint = cmp.Or(r.guess, c.hint)
 		if c.hint != "" {
 			text = c.hint + ": " + text
 		}
@@ -193,8 +190,9 @@ func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	return text, transport.ErrRefused
 }
 
-// fullMessage matches the codes of MinIO, Ceph and versitygw for a quota, and the message of Backblaze B2.
-var fullMessage = regexp.MustCompile(`QuotaExceeded|storage cap exceeded`)
+// fullMessage matches the codes of MinIO, Ceph and versitygw for a quota, and the messages of
+// Backblaze B2, RustFS and Garage.
+var fullMessage = regexp.MustCompile(`QuotaExceeded|storage cap exceeded|Bucket quota exceeded|quota is reached`)
 
 // deniedDeleteHint names both causes, because the response seldom does. Amazon S3 applies such a
 // Deny also to a request without a version.
@@ -209,15 +207,22 @@ const lockHint = "the bucket's Object Lock protects the object, and tierfs must 
 // Locked reports whether Object Lock has refused the request. [objstore.Probe] also calls it.
 func (r refusal) Locked() bool { return lockMessage.MatchString(r.message) }
 
-// MayNeedHeader reports whether a policy may have denied the request for its encryption headers. The
-// response seldom distinguishes that from a missing permission. [objstore.Probe] also calls it.
-func (r refusal) MayNeedHeader() bool {
+// Guess returns the hint for a denial that a missing permission may not explain, or "". [objstore.Probe] calls it.
+func (r refusal) Guess() string { return r.guess }
+
+// guessDenial returns the possible causes of a denial, which the response seldom distinguishes, or "".
+func (s *Store) guessDenial(r refusal) string {
 	lacksPermission := strings.Contains(r.message, "perform: kms:") ||
 		strings.Contains(r.message, "no identity-based policy")
-	return r.op == "put" && r.code == "AccessDenied" && !lacksPermission
-}
+	switch {
+	case r.code != "AccessDenied":
+		return ""
+	case r.op == "delete":
+		return deniedDeleteHint
+	case r.op != "put" || lacksPermission:
+		return ""
+	}
 
-func (s *Store) deniedPutHint() string {
 	required := "server-side encryption (store.s3.sse is not set)"
 	if s.cfg.SSE != "" {
 		required = fmt.Sprintf("another store.s3.sse than %q or another store.s3.sse_kms_key", s.cfg.SSE)

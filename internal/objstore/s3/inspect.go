@@ -40,7 +40,7 @@ func (s *Store) Inspect(ctx context.Context, prefix string) (warnings, unread []
 
 	locked, _ := s.defaultRetention(ctx) // the probe has shown that it can delete
 	if locked > 0 {
-		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
+		warnings = append(warnings, "the bucket has object lock with a default retention: deleted objects are kept and billed until the retention ends")
 	}
 	tiers, _ := s.archiveTiers(ctx, rules) // the probe gets the error from LifecycleRules
 	for _, rule := range append(harmful(rules), tiers...) {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// Credentials are renewed between minRenewAhead and twice that before they expire, at a different
-	// time on each broker.
+	// Credentials are renewed for the last quarter of their lifetime, and at least between minRenewAhead
+	// and twice that before they expire, at a different time on each broker.
 	minRenewAhead = 150 * time.Second
 	// renewalBackoff is the time between two early renewals.
 	renewalBackoff = time.Second
@@ -25,7 +25,7 @@ const (
 // alone, requests would wait for a provider that hangs.
 type renewal struct {
 	*transport.TokenCache[aws.Credentials]
-	ahead time.Duration // how long before their expiry credentials are renewed
+	ahead time.Duration // how long before their expiry credentials are renewed at the latest
 }
 
 func newRenewal() *renewal {
@@ -66,7 +66,8 @@ func (r *renewal) tokenOf(c aws.Credentials) transport.Token[aws.Credentials] {
 		expires = time.Now().AddDate(100, 0, 0)
 	}
 
-	token := transport.Token[aws.Credentials]{Value: c, RenewAt: expires.Add(-r.ahead), Expires: expires}
+	ahead := max(r.ahead, time.Until(expires)/4)
+	token := transport.Token[aws.Credentials]{Value: c, RenewAt: expires.Add(-ahead), Expires: expires}
 	if c.Source != ec2rolecreds.ProviderName { // those stay in use even after their expiry
 		token.Expires = expires.Add(-expiryMargin)
 	}

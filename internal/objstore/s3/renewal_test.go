@@ -59,3 +59,15 @@ func TestExpiredInstanceKeysAreNotUsed(t *testing.T) {
 		}
 	})
 }
+
+// The time between the first attempt and the expiry is the outage of STS that goes unnoticed.
+func TestKeysOfAnHourAreRenewedEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRenewal()
+		defer r.Close()
+		token := r.tokenOf(aws.Credentials{CanExpire: true, Expires: time.Now().Add(time.Hour)})
+		if in := time.Until(token.RenewAt); in != 45*time.Minute {
+			t.Errorf("the keys are renewed after %v", in)
+		}
+	})
+}
