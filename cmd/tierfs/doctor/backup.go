@@ -112,11 +112,7 @@ func diagnoseKafka(ctx context.Context, c *config.Config, dir *preflight.Backing
 	connecting, cancel := context.WithTimeout(ctx, kafkaTimeout)
 	defer cancel()
 	if err := client.Ping(connecting); err != nil {
-		return Diagnosis{
-			Finding: fmt.Sprintf("Kafka at %s does not respond: %s", bootstrap, human.OneLine(err)),
-			Fix:     "if a broker is running, correct kafka.bootstrap_servers or kafka.command_config",
-			Warning: !refusal.MatchString(err.Error()),
-		}
+		return unreachableKafka(bootstrap, err)
 	}
 
 	var cluster string
@@ -131,10 +127,12 @@ func diagnoseKafka(ctx context.Context, c *config.Config, dir *preflight.Backing
 	}
 	if dir != nil {
 		if err := readClusterState(ctx, c, cluster); err != nil {
+			isRefused := refusal.MatchString(err.Error())
+			const grant = "grant the ACLs in docs/backup.md#connect-to-a-secured-cluster"
 			return Diagnosis{
 				Finding: "a mount could not read the whole cluster state from Kafka: " + human.OneLine(err),
-				Fix:     "grant the ACLs in docs/backup.md#connect-to-a-secured-cluster, or start the broker that is down",
-				Warning: !refusal.MatchString(err.Error()),
+				Fix:     grant + human.When(!isRefused, ", or start the broker that is down"),
+				Warning: !isRefused,
 			}
 		}
 	}
@@ -150,6 +148,19 @@ func diagnoseKafka(ctx context.Context, c *config.Config, dir *preflight.Backing
 		}
 	}
 	return Diagnosis{Finding: responds}
+}
+
+// unreachableKafka describes a failed connection.
+func unreachableKafka(bootstrap string, err error) Diagnosis {
+	if refusal.MatchString(err.Error()) {
+		finding := fmt.Sprintf("Kafka at %s refuses the credentials: %s", bootstrap, human.OneLine(err))
+		return Diagnosis{Finding: finding, Fix: "correct kafka.command_config"}
+	}
+	return Diagnosis{
+		Finding: fmt.Sprintf("Kafka at %s does not respond: %s", bootstrap, human.OneLine(err)),
+		Fix:     "if a broker is running, correct kafka.bootstrap_servers or kafka.command_config",
+		Warning: true,
+	}
 }
 
 // readClusterState sends the requests of the next mount to Kafka.

@@ -60,11 +60,24 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 		found = slices.Concat(found, directory, diagnoseIdentityFile(c.Encryption.IdentityFile),
 			diagnoseStore(ctx, c, runDir, dir), diagnoseBackup(ctx, c, dir))
 	}
+	if settingsErr == nil {
+		found = append(found, diagnoseSettings(c)...)
+	}
 	readOnly := health.ReadOnlySys()
 	d := Diagnosis{Finding: readOnly.Problem, Fix: readOnly.Fix, Warning: true}
 	// a mount may have reported it already
 	if preflight.SysReadOnly() && !slices.Contains(found, d) {
 		found = append(found, d)
+	}
+	return found
+}
+
+// diagnoseSettings reports the settings that look like mistakes, such as a topic rule without effect.
+func diagnoseSettings(c *config.Config) (found []Diagnosis) {
+	for _, warning := range c.Warnings() {
+		problem := *warning
+		problem.Remedy = ""
+		found = append(found, Diagnosis{Finding: problem.Error(), Fix: warning.Remedy, Warning: true})
 	}
 	return found
 }
@@ -95,7 +108,7 @@ func diagnoseHost() (found []Diagnosis) {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		add("FUSE is not available: "+err.Error(), "run `modprobe fuse`; a container also needs the device /dev/fuse (`--device /dev/fuse`)", false)
 	case err != nil:
-		add("FUSE cannot be used: "+err.Error(), "run the command as root; a container needs the device /dev/fuse "+
+		add("FUSE cannot be used: "+err.Error(), human.When(os.Geteuid() != 0, "run the command as root; ")+"a container needs the device /dev/fuse "+
 			"and the capability SYS_ADMIN (`--device /dev/fuse --cap-add SYS_ADMIN`)", false)
 	default:
 		add(fmt.Sprintf("FUSE 7.%d", minor), "", false)
@@ -297,12 +310,13 @@ func probeStore(ctx context.Context, c *config.Config, runDir string, dir *prefl
 	defer cancel()
 	store, location, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return []Diagnosis{{Finding: "the store cannot be used: " + human.OneLine(err), Fix: "correct the store settings"}}
+		return []Diagnosis{{Finding: "the store cannot be used: " + human.OneLine(err), Fix: storeFix(err, "correct the store settings")}}
 	}
 	defer storeconn.Close(store)
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if err != nil {
-		return []Diagnosis{{Finding: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), Fix: "docs/reference/stores.md lists the permissions and features that the store needs; `tierfs probe --from STORE` repeats the test"}}
+		fix := storeFix(err, seeFeatures) + "; `tierfs probe --from STORE` repeats the test"
+		return []Diagnosis{{Finding: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), Fix: fix}}
 	}
 	found := []Diagnosis{{Finding: "the store " + location + " works"}}
 	found = append(found, diagnoseBucket(ctx, c, runDir, report)...)
@@ -310,10 +324,29 @@ func probeStore(ctx context.Context, c *config.Config, runDir string, dir *prefl
 
 	withKeys, ring, err := storeconn.ForCommand(ctx, c, store, storeconn.NoVolume)
 	if err != nil {
-		return append(found, Diagnosis{Finding: human.OneLine(err), Fix: identityFix})
+		return append(found, Diagnosis{Finding: human.OneLine(err), Fix: storeFix(err, identityFix)})
 	}
 	defer ring.Close()
 	return slices.Concat(found, diagnoseName(ctx, c, withKeys, dir), diagnoseEncryption(ctx, c, ring))
+}
+
+const seeFeatures = "docs/reference/stores.md lists the features that the store needs"
+
+// storeFix returns the advice that fits the error of a store, or else other.
+func storeFix(err error, other string) string {
+	switch {
+	case errors.Is(err, objstore.ErrAuth):
+		return "check the credentials, and the permissions that docs/reference/stores.md lists"
+	case errors.Is(err, objstore.ErrConfig):
+		return "correct the store settings"
+	case errors.Is(err, objstore.ErrFull):
+		return "raise the store's quota, or free space there"
+	case errors.Is(err, objstore.ErrThrottled):
+		return "try again when the store has less load"
+	case objstore.Retryable(err):
+		return "check the store, its address and the network"
+	}
+	return other
 }
 
 // MountWouldFail reports whether one of the diagnoses is an error.

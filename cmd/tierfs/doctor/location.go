@@ -62,7 +62,7 @@ func diagnoseSharePrefix(ctx context.Context, c *config.Config, store objstore.S
 		return nil
 	}
 	if _, err := objstore.Probe(ctx, store, prefix); err != nil {
-		return []Diagnosis{{Finding: "store.share_prefix cannot be used: " + human.OneLine(err), Fix: "grant the same permissions there as below store.prefix"}}
+		return []Diagnosis{{Finding: "store.share_prefix cannot be used: " + human.OneLine(err), Fix: storeFix(err, seeFeatures)}}
 	}
 	return nil
 }
