@@ -73,13 +73,6 @@ func (e *entry) offer(v *version) {
 // entries is sorted by name.
 type entries []*entry
 
-func (list entries) find(name string) *entry {
-	if i := slices.IndexFunc(list, func(e *entry) bool { return e.name == name }); i >= 0 {
-		return list[i]
-	}
-	return nil
-}
-
 // newest returns the trusted key of the highest generation, or nil. The name breaks a tie.
 func (list entries) newest() (newest *entry) {
 	for _, e := range list {
