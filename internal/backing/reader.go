@@ -104,12 +104,12 @@ func (s *State) read(name string, limit int64) ([]byte, error) {
 
 // Registration reads and validates the registry entry of an incarnation.
 func (s *State) Registration(incarnation string) (bucket.Registration, error) {
-	var r bucket.Registration
-	err := s.ReadJSON(PartitionsDir+"/"+incarnation, &r)
+	var entry registryFile
+	err := s.ReadJSON(PartitionsDir+"/"+incarnation, &entry)
 	if err == nil {
-		err = r.Check(incarnation)
+		err = entry.check(incarnation)
 	}
-	return r, err
+	return entry.Registration, err
 }
 
 // FinalManifest reads the final manifest with an id.

@@ -52,16 +52,17 @@ func LoadRegistry(dir int, step StepFunc, log *slog.Logger) (*Registry, error) {
 			log.Warn("unexpected file in the partition registry", "file", file)
 			continue
 		}
-		var reg bucket.Registration
-		if err = ReadJSON(dir, name, &reg); err == nil {
-			err = reg.Check(name)
+		var entry registryFile
+		err = ReadJSON(dir, name, &entry)
+		if err == nil {
+			err = entry.check(name)
 		}
 		if err != nil {
-			log.Error("cannot read a partition registry entry; the partition's evicted segments are quarantined until the entry is restored from a backup",
+			log.Error("cannot read a partition registry entry; the partition's evicted segments are quarantined until `tierfs check --repair` has rebuilt it",
 				"file", file, "err", err)
 			continue
 		}
-		r.entries[inc] = reg
+		r.entries[inc] = entry.Registration
 	}
 	return r, nil
 }
@@ -137,7 +138,7 @@ func (r *Registry) Put(step string, inc marker.Incarnation, reg bucket.Registrat
 }
 
 func (r *Registry) write(step string, put func(int, string, any) error, inc marker.Incarnation, reg bucket.Registration) error {
-	if err := r.step(step, func() error { return put(r.dir, inc.String(), reg) }); err != nil {
+	if err := r.step(step, func() error { return put(r.dir, inc.String(), newRegistryFile(reg)) }); err != nil {
 		return err
 	}
 	r.mu.Lock()

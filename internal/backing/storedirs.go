@@ -56,8 +56,8 @@ func (s *State) registeredDirs(volume string) ([]string, error) {
 	}
 	var dirs []string
 	for _, e := range entries {
-		var r bucket.Registration
-		if s.ReadJSON(PartitionsDir+"/"+e.Name, &r) != nil {
+		r, err := s.Registration(e.Name)
+		if err != nil {
 			continue // the next mount reports it
 		}
 		prefix, ok := r.PrefixOf(volume)

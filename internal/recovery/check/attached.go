@@ -60,13 +60,7 @@ func (r *repairer) registerFromManifest(dirs []string, inc marker.Incarnation) (
 		if reg.Check(inc.String()) != nil {
 			continue
 		}
-		write := func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) }
-		if err := r.step("registry", write); err != nil {
-			return false, err
-		}
-		r.c.registry[inc] = reg
-		r.Repaired(path.Join(backing.StateDir, backing.PartitionsDir, inc.String()), "rebuilt this missing or damaged entry from a manifest in the store")
-		return true, nil
+		return r.writeRegistration(inc, reg, "a manifest")
 	}
 	return false, nil
 }

@@ -19,6 +19,22 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
+// writeRegistration writes an entry that was rebuilt from a source in the store. It returns false if a
+// directory has the name, which the check reports.
+func (r *repairer) writeRegistration(inc marker.Incarnation, reg bucket.Registration, source string) (bool, error) {
+	err := r.step("registry", func() error { return backing.WriteRegistration(r.partitions, inc, reg) })
+	if errors.Is(err, unix.EISDIR) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	r.c.registry[inc] = reg
+	r.Repaired(path.Join(backing.StateDir, backing.PartitionsDir, inc.String()), "rebuilt this missing or damaged entry from "+source+" in the store")
+	return true, nil
+}
+
 // register rebuilds the registry entry of an incarnation from the keys in the store, and reports
 // whether the store has such keys. at is the directory in which the incarnation was found, or "" if
 // unknown. If shared is set, the entry must include the location of shared objects.
@@ -58,13 +74,7 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 			}
 		}
 
-		err = r.step("registry", func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) })
-		if err != nil {
-			return false, err
-		}
-		r.c.registry[inc] = reg
-		r.Repaired(path.Join(backing.StateDir, backing.PartitionsDir, inc.String()), "rebuilt this missing or damaged entry from the keys in the store")
-		return true, nil
+		return r.writeRegistration(inc, reg, "the keys")
 	}
 	return false, nil
 }

@@ -207,6 +207,8 @@ func (c *checker) loadRegistry(s *backing.State, l *directory) error {
 		inc, nameErr := marker.ParseIncarnation(e.Name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // removed meanwhile
+		case e.Type.IsDir():
+			l.found(ForeignFile, where+"/"+e.Name, "is a directory where a regular file is expected", foreignFileFix(e.Type))
 		case err != nil:
 			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
 		case nameErr == nil:
