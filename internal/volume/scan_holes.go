@@ -49,8 +49,7 @@ func (s *dirScan) findUnmountedRemovals(d Dir, starts []uint64) {
 		name := backing.SegmentName(l.rec.Start)
 		position, isBrokers := slices.BinarySearch(starts, l.rec.Start)
 		isLive := l.belongsTo(d, l.rec.Start) && !s.tombstoned[keyOf(l.rec)] && s.table.isRegistered(l.rec)
-		isSymlink, _ := linux.Exists(d.FD, name)
-		if isBrokers || !isLive || isSymlink || backing.ReadDamage(d.FD, name) == backing.KeepLocal {
+		if isBrokers || !isLive || backing.ReadDamage(d.FD, name) == backing.KeepLocal {
 			return false
 		}
 

@@ -18,7 +18,6 @@ var knownFaults = []knownFault{
 	{
 		cause: "a broker that has started without its segments counts as having raised the log start",
 		plans: map[string][]violation{
-			"symlink in its place: all segments: unmounted: clean restart":                                    {startsLate},
 			"symlink in its place: all files of the partition: unmounted: killed and recovering all segments": {startsLate},
 		},
 	},
@@ -31,16 +30,9 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
-		cause: "no checksum covers the ids in the volume's state file and in meta.properties",
+		cause: "no checksum covers the ids in meta.properties",
 		plans: map[string][]violation{
-			"flip a bit and restore the mtime: state file: unmounted: clean restart": {lost, permanent},
-			"flip a bit of a leader epoch: meta.properties: unmounted: killed":       {overclaimed},
-		},
-	},
-	{
-		cause: "check and the mount have different rules for a state file that is a directory",
-		plans: map[string][]violation{
-			"mkdir in its place: state file: unmounted: clean restart": {unreported, unrepaired, permanent},
+			"flip a bit of a leader epoch: meta.properties: unmounted: killed": {overclaimed},
 		},
 	},
 	{
