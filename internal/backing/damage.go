@@ -140,9 +140,12 @@ func MkdirAsOwner(parent int, name string) (int, error) {
 	return dir, nil
 }
 
-// IsNewerThanMarker reports whether a segment was modified after its N.uploaded was written. The mount and
-// `tierfs check` then compare the two. The result is false if either file is missing.
-func IsNewerThanMarker(dir int, name string) bool {
-	uploaded := linux.ModTime(dir, UploadedName(name))
-	return !uploaded.IsZero() && linux.ModTime(dir, name).After(uploaded)
+// IsNewerThanMarker reports whether a segment with the attributes st was modified after its N.uploaded was
+// written. The mount and `tierfs check` then compare the two.
+func IsNewerThanMarker(dir int, name string, st *unix.Stat_t) (bool, error) {
+	var uploaded unix.Stat_t
+	if err := linux.Stat(dir, UploadedName(name), &uploaded); err != nil {
+		return false, err
+	}
+	return st.Mtim.Nano() > uploaded.Mtim.Nano(), nil
 }

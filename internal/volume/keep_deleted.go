@@ -84,13 +84,13 @@ func (v *Volume) RemovedReplicas() map[*Partition]string {
 	}
 
 	removed := map[*Partition]string{}
-	former := v.Deleted.RemovedByBroker()
+	former := sync.OnceValue(v.Deleted.RemovedByBroker) // parses all final manifests
 	for _, p := range v.Table.Partitions() {
 		name, reason := broker.Classify(p.Path())
 		if reason != layout.Deleted {
 			continue
 		}
-		if path := former[history.Replica{TopicID: p.TopicID(), Number: name.Number}]; path != "" {
+		if path := former()[history.Replica{TopicID: p.TopicID(), Number: name.Number}]; path != "" {
 			removed[p] = path
 		}
 	}

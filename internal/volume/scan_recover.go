@@ -99,9 +99,14 @@ func (s *dirScan) recoverUploaded(d Dir, path, name string, f *File) error {
 		s.mu.Unlock()
 	}
 
+	isNewer, err := backing.IsNewerThanMarker(d.FD, name, &st)
+	if err != nil {
+		return err
+	}
+
 	// The cleaner's output can have the size and the mtime of the file that it replaces.
 	isNew := s.handedBack && linux.Birth(d.FD, name) > linux.Birth(d.FD, backing.UploadedName(name))
-	modified := (isNew || backing.IsNewerThanMarker(d.FD, name)) && !s.stamps.isValid(f)
+	modified := (isNew || isNewer) && !s.stamps.isValid(f)
 	if !changed && !modified {
 		return nil
 	}

@@ -32,19 +32,16 @@ const (
 
 // locateBackup returns where the volume stores its tails, or nil if it has none.
 func (c *checker) locateBackup(s *backing.State) *tail.Location {
-	var id backing.Identity
-	var epoch backing.Epoch
 	broker := c.Rules
-	if broker == nil || !s.HasTails() || s.ReadJSON(backing.VolumeFile, &id) != nil {
+	if broker == nil || !s.HasTails() || !c.id.Valid() {
 		return nil
 	}
-	_ = s.ReadJSON(backing.EpochFile, &epoch) // a finding of its own
-	store := cmp.Or(c.Location, epoch.Location)
+	store := cmp.Or(c.Location, c.epoch.Location)
 	if store == nil {
 		return nil
 	}
 	cluster := broker.Cluster(func(name string) ([]byte, error) { return durable.ReadFile(c.Root, name, maxMetadata) })
-	return &tail.Location{Dir: bucket.JoinKey(store.Prefix, id.Name), ID: tail.IDOf(id.ID, cluster)}
+	return &tail.Location{Dir: bucket.JoinKey(store.Prefix, c.id.Name), ID: tail.IDOf(c.id.ID, cluster)}
 }
 
 // checkBackup checks the volume's tail index, and the packs that it names.

@@ -82,6 +82,9 @@ type Result struct {
 // checker is the state of one check.
 type checker struct {
 	Options
+	id    backing.Identity // zero if it is missing or damaged, like epoch
+	epoch backing.Epoch
+
 	registry map[marker.Incarnation]bucket.Registration // used only by the goroutine that reads directories
 	catalogs catalogs
 	reading  *semaphore.Weighted // see downloadSlots

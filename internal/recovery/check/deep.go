@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"strings"
 	"time"
@@ -34,6 +35,18 @@ const (
 	unverifiedRemedy = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
 )
 
+// mayHaveChanged reports whether a mount would compare a local segment with its marker at once. A file that
+// is missing has not changed, and the read of the segment reports any other error.
+func mayHaveChanged(fd int, name string) bool {
+	var st unix.Stat_t
+	isNewer := false
+	err := linux.Stat(fd, name, &st)
+	if err == nil {
+		isNewer, err = backing.IsNewerThanMarker(fd, name, &st)
+	}
+	return isNewer || (err != nil && !errors.Is(err, fs.ErrNotExist))
+}
+
 // deepPartition reads the sealed local segments of a directory. Each must be valid in the broker's
 // format, and must match its marker and its index. A segment that changes meanwhile is skipped. Without
 // [Options.Deep], it reads only the segments that are newer than their markers.
@@ -51,7 +64,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 		}
 
 		name := backing.SegmentName(start)
-		isWanted := files[name] && (c.Deep || backing.IsNewerThanMarker(fd, name))
+		isWanted := files[name] && (c.Deep || mayHaveChanged(fd, name))
 		if !isWanted {
 			continue
 		}

@@ -53,16 +53,15 @@ func (c *checker) checkState() (err error) {
 	if err := c.loadRegistry(s, l); err != nil {
 		return err
 	}
-	l.checkIdentity(s)
+	c.id = l.readIdentity(s)
 	l.checkReadable(BadState, s.CheckFormat(), backing.StateDir+"/"+backing.FormatFile,
 		"restore the file from a backup, or remove it if no newer version of tierfs has mounted the directory")
 	l.checkReadable(BadState, s.ReadJSON(backing.HousekeepingFile, new(backing.Housekeeping)), backing.StateDir+"/"+backing.HousekeepingFile,
 		"mount the volume, which replaces the file")
-	l.checkReadable(BadState, s.ReadJSON(backing.EpochFile, new(backing.Epoch)), backing.StateDir+"/"+backing.EpochFile,
-		"remove the file and mount with --take-ownership")
+	c.epoch = l.readEpoch(s)
 	l.checkReadable(BadState, s.ReadJSON(backing.RootFile, new(backing.RootAttr)), backing.StateDir+"/"+backing.RootFile,
 		"restore the file from a backup, or remove it and set the mode and owner of the mount's root directory again")
-	c.checkLocation(s, l)
+	c.checkLocation(l)
 	if err := c.checkRemoved(s, l); err != nil {
 		return err
 	}
@@ -99,29 +98,40 @@ func (c *checker) checkRemoved(s *backing.State, l *directory) error {
 	return nil
 }
 
-// checkIdentity reports a .tierfs/volume that a mount would refuse.
-func (l *directory) checkIdentity(s *backing.State) {
+// readIdentity returns the volume's identity. If a mount would refuse it, the result is zero, and there is a finding.
+func (l *directory) readIdentity(s *backing.State) (id backing.Identity) {
 	const at = backing.StateDir + "/" + backing.VolumeFile
 	const remedy = "restore the file from a backup: it identifies the objects that belong to this volume"
-	var id backing.Identity
 	err := s.ReadJSON(backing.VolumeFile, &id)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		l.found(BadState, at, "is missing", remedy)
-	case err == nil && !id.Valid():
-		err = errMalformedIdentity
+	case err != nil:
+		l.checkReadable(BadState, err, at, remedy)
+	case !id.Valid():
+		l.found(BadState, at, "cannot be read: the id or the name is malformed", remedy)
+	default:
+		return id
 	}
-	l.checkReadable(BadState, err, at, remedy)
+	return backing.Identity{}
+}
+
+// readEpoch returns the volume's claims. The result is zero if the file is missing, or has a finding.
+func (l *directory) readEpoch(s *backing.State) (epoch backing.Epoch) {
+	if err := s.ReadJSON(backing.EpochFile, &epoch); err != nil {
+		l.checkReadable(BadState, err, backing.StateDir+"/"+backing.EpochFile, "remove the file and mount with --take-ownership")
+		return backing.Epoch{}
+	}
+	return epoch
 }
 
 // checkLocation reports settings with which a mount would not own the volume.
-func (c *checker) checkLocation(s *backing.State, l *directory) {
-	var epoch backing.Epoch
-	if c.Location == nil || s.ReadJSON(backing.EpochFile, &epoch) != nil || epoch.Location == nil {
+func (c *checker) checkLocation(l *directory) {
+	if c.Location == nil || c.epoch.Location == nil {
 		return
 	}
 	const at, remedy = backing.StateDir + "/" + backing.EpochFile, "correct the settings: with these settings, a mount uploads and evicts nothing"
-	recorded, now := *epoch.Location, *c.Location
+	recorded, now := *c.epoch.Location, *c.Location
 	switch {
 	case !recorded.Accepts(now):
 		l.foundf(LocationMismatch, at, remedy, "records that the volume is at %s, not at %s", recorded, now)
@@ -133,8 +143,8 @@ func (c *checker) checkLocation(s *backing.State, l *directory) {
 // checkOwner reports an identity that is well-formed, but with which a mount would not find its objects. A
 // mounted volume reports that in its status.
 func (c *checker) checkOwner(ctx context.Context) error {
-	id, epoch, err := c.readClaim()
-	if err != nil || !epoch.Claimed { // [checker.checkState] has reported a damaged file
+	id, epoch := c.id, c.epoch
+	if !id.Valid() || !epoch.Claimed { // [checker.checkState] has reported a damaged file
 		return nil
 	}
 	if c.Location == nil || (epoch.Location != nil && !epoch.Location.Accepts(*c.Location)) {
@@ -160,20 +170,6 @@ func (c *checker) checkOwner(ctx context.Context) error {
 	return nil
 }
 
-func (c *checker) readClaim() (id backing.Identity, epoch backing.Epoch, err error) {
-	s, err := backing.OpenState(c.Root)
-	if err != nil {
-		return id, epoch, err
-	}
-	defer s.Close() // read-only
-
-	err = errors.Join(s.ReadJSON(backing.VolumeFile, &id), s.ReadJSON(backing.EpochFile, &epoch))
-	if err == nil && !id.Valid() {
-		err = errMalformedIdentity
-	}
-	return id, epoch, err
-}
-
 // hasKeysOutside reports whether the volume has registered keys of its own under another name.
 func (c *checker) hasKeysOutside(name string) bool {
 	for _, reg := range c.registry {
@@ -183,8 +179,6 @@ func (c *checker) hasKeysOutside(name string) bool {
 	}
 	return false
 }
-
-var errMalformedIdentity = errors.New("the id or the name is malformed")
 
 var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
 

@@ -71,7 +71,7 @@ func (p *Payload) IndexEndsIn(first, next uint64) bool {
 		return first <= offset && offset < next
 	}
 
-	offsets := kafka.OffsetIndex(p.readSidecar(".index"))
+	offsets := kafka.OffsetIndex(p.readSidecar(bucket.IndexSuffix))
 	times := kafka.TimeIndex(p.readSidecar(bucket.TimeIndexSuffix))
 	inOffsets := offsets.Len() > 0 && isInside(offsets.At(offsets.Len()-1).Relative)
 	inTimes := times.Len() > 0 && isInside(times.At(times.Len()-1).Relative)

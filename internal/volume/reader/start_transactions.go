@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/broker/segment"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux/durable"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -40,7 +41,7 @@ func (t Transactions) LookupsIn(rec marker.Marker) (offsets []uint64) {
 
 // ReadSnapshot returns the transactions that are open at the base offset of a segment.
 func ReadSnapshot(dir int, start uint64) ([]kafka.Transaction, error) {
-	snapshot, err := durable.ReadFile(dir, segment.FormatBaseOffset(start)+".snapshot", maxIndex)
+	snapshot, err := durable.ReadFile(dir, segment.FormatBaseOffset(start)+bucket.SnapshotSuffix, maxIndex)
 	if err != nil {
 		return nil, err
 	}
