@@ -56,6 +56,9 @@ exit status is 1 unless all selected topics could be attached completely. See do
   # Also verify every byte, and list all findings
   tierfs check --deep --all /var/lib/kafka
 
+  # Repair damaged and removed segments under a running broker
+  tierfs check --repair /var/lib/kafka
+
   # Repair an unmounted directory
   tierfs check --repair --store s3://my-bucket/kafka /var/lib/kafka
 
@@ -78,7 +81,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
 	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", report.FindingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
-	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
+	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; some need an unmounted directory")
 	cmd.Flags().StringArrayVar(&keepLocal, "keep-local", nil,
 		"with --repair, accept the change or the removal of the damaged segment `FILE` in DIR, and set its object aside; may be repeated")
 	cmd.Flags().StringArrayVar(&keepObject, "keep-object", nil,

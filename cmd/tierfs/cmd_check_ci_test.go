@@ -10,12 +10,12 @@ import (
 )
 
 // TestCheckRepair checks that --repair restores a lost registry entry and a lost marker, and that
-// it is refused while the directory is mounted.
+// it asks for an unmount to do so.
 func TestCheckRepair(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
 	w.must("evict", "--all", w.backingDir)
-	w.fails(1, []string{"tierfs unmount"}, "check", "--repair", w.backingDir)
+	w.must("check", "--repair", w.backingDir)
 	w.must("unmount", w.backingDir)
 	w.ended(0)
 	for _, pattern := range []string{".tierfs/partitions/*", "*/00000000000000000000.remote"} {
@@ -27,6 +27,11 @@ func TestCheckRepair(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	w.mount()
+	w.fails(1, []string{"tierfs unmount"}, "check", "--repair", w.backingDir)
+	w.must("unmount", w.backingDir)
+	w.ended(0)
+
 	store := "--store=fs:" + w.store
 	if r := w.run("check", store, w.backingDir); r.code != 1 || !strings.Contains(r.stdout, "tierfs check --repair") {
 		t.Errorf("got %+v", r)

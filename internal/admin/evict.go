@@ -6,11 +6,13 @@ import "context"
 type EvictRequest struct {
 	Topic string `json:"topic"` // patterns, separated by NUL; "" = every topic
 	All   bool   `json:"all"`   // ignore local retention
+	// RepairOnly ends the request after the repairs of damaged segments.
+	RepairOnly bool `json:"repair_only,omitempty"`
 }
 
 // EvictStep is one step of an eviction.
 type EvictStep struct {
-	Action  string `json:"action"`  // upload, evict, wait
+	Action  string `json:"action"`  // upload, evict, repair, wait
 	Segment string `json:"segment"` // path below the mount point
 	Bytes   int64  `json:"bytes"`
 	// Done and Total count the bytes of the whole request, as far as they are known.

@@ -96,8 +96,15 @@ func (d *Damage) SuspectFile(path, name string) {
 	}
 
 	d.table.mu.RLock()
-	defer d.table.mu.RUnlock()
-	if _, e, ok := d.table.entryOf(newLink(p.dir, name)); ok {
+	_, e, ok := d.table.entryOf(newLink(p.dir, name))
+	d.table.mu.RUnlock()
+	if !ok {
+		return
+	}
+
+	e.file.mu.RLock()
+	defer e.file.mu.RUnlock()
+	if e.file.state == Uploaded { // the broker may have truncated the segment since the caller saw it
 		d.Suspect(e.file)
 	}
 }

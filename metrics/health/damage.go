@@ -27,9 +27,9 @@ func segmentsDamaged(m mount) finding {
 
 	fixes := []string{"end whatever changes the files"}
 	if total > atEnd+int64(len(disputed)) {
-		repair := "run " + m.command("evict") + " before the broker's next startup"
+		repair := "run " + m.command("check --repair") + " before the broker's next startup"
 		if mustStop {
-			repair = "stop the broker, run " + m.command("evict") + ", and start the broker"
+			repair = "stop the broker, run " + m.command("check --repair") + ", and start the broker"
 		}
 		fixes = append(fixes, "to put the original records back, "+repair)
 	}

@@ -55,7 +55,7 @@ var problemCases = map[string]struct {
 	"segments-lost":       {func(s *status.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},
 	"segments-damaged": {func(s *status.Status) {
 		s.Damaged = []status.Damaged{{Partition: "a-0", Segments: 2, First: "0.log"}, {Partition: "b-1", Segments: 1, BrokerMustStop: true}}
-	}, "3 segments|a-0|b-1|stop the broker|tierfs evict /var/lib/kafka|a-0/0.log"},
+	}, "3 segments|a-0|b-1|stop the broker|tierfs check --repair /var/lib/kafka|a-0/0.log"},
 	"reads-failed":       {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},
 	"housekeeping-fails": {logged("housekeeping", 0), "missing objects|tierfs probe|err=refused"},
 	"removed-files":      {logged("removed-files", time.Minute), "not by the broker|restore --older|tierfs attach"},

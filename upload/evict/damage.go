@@ -151,8 +151,27 @@ func (e *Evictor) repair(ctx context.Context, s volume.Suspect, requested bool) 
 	return repaired, err
 }
 
-// repairAll repairs the damaged segments of the selected topics for [Evictor.EvictNow], and puts the
-// missing ones back. A dry run only counts them.
+// RepairNow makes the repairs with which [Evictor.EvictNow] begins, in all topics, and evicts nothing else.
+func (e *Evictor) RepairNow(ctx context.Context, progress func(Step)) (Result, error) {
+	r, err := e.beginWithRepairs(e.Volume.Pacer.For(ctx, diskpacer.Evict), nil, progress)
+	return r.result, cmp.Or(err, ctx.Err())
+}
+
+// beginWithRepairs returns a request whose repairs are done. The request is not nil even if there is an error.
+func (e *Evictor) beginWithRepairs(ctx context.Context, topics func(string) bool, progress func(Step)) (*request, error) {
+	r, err := e.newRequest(ctx)
+	if err != nil {
+		return r, err
+	}
+
+	r.progress = progress
+	e.Volume.StoreCheck.EndBackoff()
+	r.repairAll(ctx, topics, false)
+	return r, nil
+}
+
+// repairAll repairs the damaged segments of the selected topics, and puts the missing ones back.
+// A dry run only counts them.
 func (r *request) repairAll(ctx context.Context, topics func(string) bool, dryRun bool) {
 	selects := func(p *volume.Partition) bool { return topics == nil || topics(p.Name().Topic) }
 	for _, s := range r.e.Volume.Damage.List() {
@@ -204,7 +223,7 @@ func (r *request) countRepair(p *volume.Partition, rec marker.Marker, err error)
 	switch {
 	case err == nil:
 		r.result.Repaired.Add(rec.Size)
-		r.report(Step{Action: "evict", Segment: path, Bytes: rec.Size})
+		r.report(Step{Action: "repair", Segment: path, Bytes: rec.Size})
 	case isRefusal && slices.Contains(forOperator, refused.Reason):
 		r.countStayed(refused.Reason, rec.Size)
 	default:

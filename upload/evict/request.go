@@ -31,7 +31,7 @@ func (a *Amount) Add(bytes int64) {
 // Step is one upload or eviction, by EvictNow or by the background while EvictNow ran, or a notice
 // that EvictNow is waiting for a segment.
 type Step struct {
-	Action  string // upload, evict or wait
+	Action  string // upload, evict, repair or wait
 	Segment string // path relative to the backing directory
 	Bytes   int64
 	// Done and Total are the bytes evicted so far and the total bytes to evict.
@@ -80,13 +80,10 @@ const (
 // makes no progress (see StallTimeout), EvictNow finishes the other partitions and then fails.
 func (e *Evictor) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
 	ctx = e.Volume.Pacer.For(ctx, diskpacer.Evict)
-	r, err := e.newRequest(ctx)
+	r, err := e.beginWithRepairs(ctx, topics, progress)
 	if err != nil {
 		return r.result, err
 	}
-	r.progress = progress
-	e.Volume.StoreCheck.EndBackoff()
-	r.repairAll(ctx, topics, false)
 
 	r.collect(topics, all)
 	for _, t := range r.targets {

@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/daemon/settings"
+	"github.com/tierfs/tierfs/internal/daemon/volumeops"
 	"github.com/tierfs/tierfs/metrics/health"
 	"github.com/tierfs/tierfs/metrics/status"
 )
@@ -41,18 +41,8 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 
 // EvictionError returns an error if a failure or a problem of the mount has kept a segment local.
 func EvictionError(result admin.EvictResult) error {
-	for _, s := range result.Stayed {
-		switch layout.Reason(s.Reason) {
-		case status.ReasonDamaged:
-			return fmt.Errorf("not all damaged segments were repaired: %s; correct that, and run the command again", cmp.Or(result.Cause, "they keep changing"))
-		case status.ReasonBrokerMustStop:
-			return errors.New("not all damaged segments were repaired: the running broker would not use the repaired files; stop the broker, and run the command again")
-		case status.ReasonDisputed:
-			return errors.New("not all damaged segments were repaired: the broker may have made these changes; `tierfs status` names " +
-				"the files for `tierfs check --repair --from STORE DIR` with --keep-object or --keep-local")
-		case status.ReasonRemovedAtEnd:
-			return errors.New("not all damaged segments were repaired: some were removed from an end of their log; `tierfs status` has the fix")
-		}
+	if err := volumeops.RepairError(result); err != nil {
+		return err
 	}
 
 	failures := []layout.Reason{status.ReasonFailing, status.ReasonEvictionFailed, status.ReasonUnreachable}

@@ -2,7 +2,6 @@ package volumeops
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/tierfs/tierfs/internal/admin"
 	"github.com/tierfs/tierfs/internal/config"
@@ -41,13 +40,15 @@ func (d DirectoryCheck) Run(ctx context.Context, dir string) (admin.CheckResult,
 		}
 		return d.offline(ctx, c, dir)
 	}
-	if d.Repaired != nil {
-		return admin.CheckResult{}, fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+
-			"the broker, run `tierfs unmount %[1]s`, and run this command again", dir)
+	if len(d.Decisions) > 0 {
+		return admin.CheckResult{}, needsUnmount(dir, "the choice of a side changes the backing files")
 	}
 	client := admin.NewClient(d.RunDir, m.Source)
 	if err := d.Mounted(client); err != nil {
 		return admin.CheckResult{}, err
+	}
+	if d.Repaired != nil {
+		return d.repairMounted(ctx, client, dir)
 	}
 	return client.Check(ctx, d.CheckRequest, d.Report, d.Progress)
 }

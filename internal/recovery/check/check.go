@@ -173,6 +173,7 @@ func (c *checker) report(d *directory) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, f := range d.findings {
+		c.tellMount(f)
 		c.result.Findings++
 		if n := c.groups.add(f); c.MaxPerKind == 0 || n <= c.MaxPerKind {
 			c.Report(f)

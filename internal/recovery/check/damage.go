@@ -2,16 +2,18 @@ package check
 
 import (
 	"path"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/backing"
+	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/linux"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // damageRemedy is the advice for a local segment that differs from its object.
-const damageRemedy = "the object in the store has the original content, and `tierfs evict` on the mount puts it back; " +
+const damageRemedy = "the object in the store has the original content, and `tierfs check --repair` on the mount puts it back; " +
 	"if that refuses, choose a side with `tierfs check --repair --keep-object FILE --from STORE DIR` or --keep-local; " +
 	"see docs/repair.md#damaged-segments"
 
@@ -38,4 +40,13 @@ func (l *dirScan) checkMissing(fd int, name string) {
 			"the store has its object, and `tierfs check --repair --keep-object FILE --from STORE DIR` puts it back after an unmount; "+
 				"see docs/repair.md#removed-segments")
 	}
+}
+
+// tellMount calls [Options.Suspect] if a finding is about a local segment that differs from its marker.
+func (c *checker) tellMount(f Finding) {
+	if c.Suspect == nil || (f.Kind != SizeMismatch && f.Kind != ChecksumMismatch) {
+		return
+	}
+	stem := strings.TrimSuffix(path.Base(f.Path), path.Ext(f.Path)) // the path is the marker's or the segment's
+	c.Suspect(path.Dir(f.Path), stem+bucket.LogSuffix)
 }

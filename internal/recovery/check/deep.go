@@ -119,9 +119,6 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	switch {
 	case differs:
 		d.found(ChecksumMismatch, at+bucket.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; "+damageRemedy)
-		if c.Suspect != nil {
-			c.Suspect(d.path, stem+bucket.LogSuffix)
-		}
 	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:
 		d.foundf(Unverified, at+bucket.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)

@@ -32,7 +32,7 @@
 //     follow a real offset gap after a crash.
 //   - The action succeeds, the directory can be mounted, and the mount continues to work.
 //
-// An accident that tierfs cannot survive has a row in exceptions.go and in docs/repair.md. Add a row only
+// An accident that tierfs cannot survive has a row in exceptions.go and in docs/reference/repairs.md. Add a row only
 // for that reason, and never weaken an oracle. A fault that is not fixed yet has its plans in pinned.go.
 //
 // # Levels

@@ -6,7 +6,7 @@ import (
 )
 
 // An exception is a kind of accident that tierfs cannot survive. Each has a row in the table
-// "What the store cannot save" of docs/repair.md.
+// "What the store cannot save" of docs/reference/repairs.md.
 type exception struct {
 	limit   string // why
 	allows  []violation
