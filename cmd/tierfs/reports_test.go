@@ -19,7 +19,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 		"restore": "alone as broker-only config create dry-run encryption-identity-file from gaps json older take-ownership topic-id volume",
 		"gc":      "cluster cluster-is-gone config earlier encryption-identity-file from volume-is-gone yes",
 		"topics":  "cluster config encryption-identity-file from history json topic",
-		"offsets": "at cluster config csv encryption-identity-file from group json topic",
+		"offsets": "apply at bootstrap-server cluster command-config config csv encryption-identity-file from group json topic",
 		"realign": "bootstrap-server command-config config encryption-identity-file from json topic yes",
 		"probe":   "config",
 	} {

@@ -157,7 +157,7 @@ func printAttachedSummary(w io.Writer, report *attach.Report, groups int) {
 	}
 	if point := report.RecoveryPoint.Captured; !point.IsZero() {
 		fmt.Fprintf(w, "restored %s, as saved %s\n", quantity(report.ACLs, "ACL"), SavedAt(report.StateCaptured))
-		fmt.Fprintf(w, "restored the offsets of %s from the recovery point of %s; consumers repeat what they processed after it\n", quantity(groups, "group"), SavedAt(point))
+		printRestoredGroups(w, groups, point)
 	} else if !report.StateCaptured.IsZero() {
 		fmt.Fprintf(w, "restored the offsets of %s and %s, as saved %s\n", quantity(groups, "group"), quantity(report.ACLs, "ACL"), SavedAt(report.StateCaptured))
 	}
