@@ -29,8 +29,9 @@ start the broker. An interrupted restore continues when you run it again.
 
 A partition that would lose records is left out, and the exit status is 1. Run the command again
 with --gaps to accept that loss. If DIR has its partitions but .tierfs is lost or damaged, restore
-recreates only .tierfs. The exit status is also 1 if no broker has the consumer groups' offsets; a
-note then says how to get them back.
+recreates only .tierfs. The exit status is also 1 if no other replica is running, and the store is
+known to lack records, or transactions may be partial. It is 1 if no broker has the groups' offsets;
+a note then says how to get them back.
 
 With --dry-run, restore reads the same data from the store, but writes nothing. It therefore does
 not test the permission to write, and it uses this machine's clock to decide whether a volume is in

@@ -41,7 +41,7 @@ func TestRestoreDryRun(t *testing.T) {
 	for _, step := range []struct {
 		flags []string
 		code  int
-	}{{nil, 1}, {[]string{"--gaps", "keep"}, 0}} {
+	}{{nil, 1}, {[]string{"--gaps", "cut"}, 0}} {
 		command = append(command, step.flags...)
 		before := fileStates(t, all)
 		text := w.run(append(command, "--dry-run")...)
@@ -65,7 +65,7 @@ func TestRestoreNamesTheBrokers(t *testing.T) {
 	w.mount()
 	w.must("evict", "--all", w.backingDir)
 	w.stop()
-	out := w.must("restore", "--from", "fs:"+w.store, "--kafka-bootstrap-servers", "127.0.0.1:1", "--dry-run", t.TempDir())
+	out := w.must("restore", "--from", "fs:"+w.store, "--kafka-bootstrap-servers", "127.0.0.1:1", "--gaps", "cut", "--dry-run", t.TempDir())
 	if !strings.Contains(out, "--bootstrap-server 127.0.0.1:1 ") || strings.Contains(out, " HOST:PORT") {
 		t.Errorf("restore prints:\n%s", out)
 	}

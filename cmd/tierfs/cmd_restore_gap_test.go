@@ -41,7 +41,7 @@ func TestRestoreWithGap(t *testing.T) {
 	if !slices.Equal(result.Stopped, []string{"orders-0"}) || result.Partitions != 1 || len(losses) != 1 || losses[0].From != 40 || losses[0].To != 79 {
 		t.Errorf("%+v", result)
 	}
-	w.must(append(command, "--gaps", "keep", dir)...)
+	w.fails(1, []string{"can be mounted", "offsets 120 to"}, append(command, "--gaps", "keep", dir)...) // the active segment is lost
 	for _, name := range []string{"quiet-0/00000000000000000040.remote", "orders-0/00000000000000000080.remote"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
 			t.Error(err)

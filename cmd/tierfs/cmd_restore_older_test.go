@@ -40,7 +40,11 @@ func TestRestoreOlder(t *testing.T) {
 	}
 	restore := []string{"restore", "--from", "fs:" + w.store, "--volume", "kafka-1", "--take-ownership", w.backingDir}
 	w.fails(1, []string{"not empty", "--older"}, restore...)
-	out := w.must(append(restore, "--older")...)
+	older := w.run(append(restore, "--older")...)
+	if older.code != 1 || !strings.Contains(older.stderr, "lacks committed records") {
+		t.Errorf("got %+v", older)
+	}
+	out := older.stdout
 	if !strings.Contains(out, "1 partition, 5 segments") || !strings.Contains(out, "not in the store: orders-0: offsets 200 to 209") || strings.Contains(out, "quiet-0") {
 		t.Errorf("got %s", out)
 	}

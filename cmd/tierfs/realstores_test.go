@@ -155,7 +155,7 @@ func cycle(t *testing.T, server *realstores.Server, bucket string) {
 	}
 	must(t, os.Mkdir(restored.backingDir, 0o755))
 	t.Cleanup(restored.detach)
-	w.must("restore", "--from", url, restored.backingDir)
+	w.must("restore", "--from", url, "--gaps", "cut", restored.backingDir) // accepts that the active segments are lost
 	restored.mount("--store", url, "--store-volume", "broker")
 	restored.readBack()
 	restored.stop()

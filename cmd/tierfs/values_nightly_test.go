@@ -67,7 +67,7 @@ func TestAnyTimestamp(t *testing.T) {
 
 	w.must("restore", "--from", "fs:"+w.store, "--json")
 	restored := t.TempDir()
-	w.must("restore", "--from", "fs:"+w.store, restored)
+	w.must("restore", "--from", "fs:"+w.store, "--gaps", "cut", restored) // accepts that the active segments are lost
 	for _, name := range partitions {
 		if _, err := os.Stat(filepath.Join(restored, name, "00000000000000000000.remote")); err != nil {
 			t.Error(err)

@@ -24,7 +24,8 @@ type emptiedCluster struct {
 	operator
 	cluster *fixture.Cluster
 	topics  map[string]*ledger.Ledger
-	groups  map[string]int64 // the offset of each group in orders-0; in orders-1 it is one more
+	groups  map[string]int64         // the offset of each group in orders-0; in orders-1 it is one more
+	volumes map[*fixture.Node]string // the names of those whose .tierfs is lost
 }
 
 // TestAllReplicasGone runs rm -rf on every broker, and then the commands of the recovery page.
@@ -104,38 +105,56 @@ func (e *emptiedCluster) follow(f *fixture.Node, block string) (output string) {
 }
 
 func (e *emptiedCluster) restore() {
-	const section = "All replicas are gone"
 	e.Must(e.Daemon.Stop())
 	guess, err := e.Daemon.Run(e.Ctx, "restore", "--older", "--from", e.Store.URL(), "--volume", "kafka-1", e.View())
 	e.Must(err)
 	e.only(guess.Stderr, "so omit --volume")
 
-	var times []time.Time
-	for _, f := range e.cluster.Nodes {
-		output := e.follow(f, e.guide(section, time.Time{})[0])
+	e.restoreAll(func(output string) {
 		e.only(output, "exit status 1")
 		e.only(output, "next: `tierfs mount")
-		printed := regexp.MustCompile("`tierfs offsets .*?--at (\\S+) --csv").FindStringSubmatch(output)
+	}, e.showsIDs)
+	e.hasEverything()
+}
+
+const allReplicasGone = "All replicas are gone"
+
+// restoreCommand returns that of the page for a broker.
+func (e *emptiedCluster) restoreCommand(f *fixture.Node) string {
+	command := e.guide(allReplicasGone, time.Time{})[1]
+	if name := e.volumes[f]; name != "" {
+		command += " --broker-only --volume " + name
+	}
+	return command
+}
+
+// restoreAll follows the page. check gets the output of each restore, and restored runs after the last one.
+func (e *emptiedCluster) restoreAll(check func(output string), restored func()) {
+	steps := e.guide(allReplicasGone, time.Time{})
+	for _, f := range e.cluster.Nodes {
+		e.follow(f, steps[0])
+	}
+
+	var at time.Time
+	for _, f := range e.cluster.Nodes {
+		output := e.follow(f, e.restoreCommand(f))
+		check(output)
+		printed := regexp.MustCompile("`tierfs offsets .*?--at (\\S+) --apply").FindStringSubmatch(output)
 		if printed == nil {
 			e.T.Fatal("the restore does not say how to get the groups back")
 		}
-		at, err := time.Parse(time.RFC3339, printed[1])
+		var err error
+		at, err = time.Parse(time.RFC3339, printed[1])
 		e.Must(err)
-		times = append(times, at)
 	}
-	e.showsIDs()
+	restored()
 
-	steps := e.guide(section, slices.MinFunc(times, time.Time.Compare))
-	saved := e.follow(e.Node, steps[1])
-	if strings.Contains(saved, "exit status") && !strings.Contains(saved, "could not be read") {
-		e.T.Fatal("the offsets are not saved")
-	}
 	for _, f := range e.cluster.Nodes {
 		e.follow(f, steps[2])
 	}
 	e.Site = fixture.NewSite(e.Node, "first") // the old client has connections to the stopped brokers
-	e.run(steps[3])
-	e.hasEverything()
+	e.saved()                                 // a point without groups
+	e.run(e.guide(allReplicasGone, at)[3])
 }
 
 // attach formats the brokers in place for a new cluster, whose id is derived from name.

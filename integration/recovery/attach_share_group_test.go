@@ -43,6 +43,11 @@ func TestShareGroupResumes(t *testing.T) {
 		t.Errorf("share.isolation.level is %s", got)
 	}
 
+	shareGroupResumes(s, saved)
+}
+
+// shareGroupResumes checks that the group gets the jobs from its saved start offset on.
+func shareGroupResumes(s *fixture.Site, saved int64) {
 	// A group that starts at the end of the log gets nothing but these new jobs.
 	worker := pipelineClient(s, kgo.ShareGroup(shareGroup), kgo.ConsumeTopics(jobsTopic))
 	defer worker.Close()
@@ -58,7 +63,7 @@ func TestShareGroupResumes(t *testing.T) {
 		return len(delivered) > 0, nil
 	})
 	if !delivered[saved] || delivered[saved-1] {
-		t.Fatalf("the group does not resume at offset %d; its first job is %d", saved, slices.Min(slices.Collect(maps.Keys(delivered))))
+		s.T.Fatalf("the group does not resume at offset %d; its first job is %d", saved, slices.Min(slices.Collect(maps.Keys(delivered))))
 	}
 	s.Eventually("the group has got all remaining jobs", func() (bool, error) {
 		poll()
@@ -76,6 +81,16 @@ func loseShareGroup(t *testing.T, store rig.Store) (start int64) {
 	c := fixture.NewCluster(t, 1, fixture.BackupOptions(store, "lost"))
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	s := fixture.NewSite(c.Nodes[0], "lost")
+	start = leaveJobsWaiting(s)
+
+	since := time.Now()
+	s.Must(store.AwaitPoint(s.Ctx, s.ID, "all jobs", func(p *clusterstate.Point) bool { return p.State.Captured.After(since) }))
+	s.Must(c.Kill())
+	return start
+}
+
+// leaveJobsWaiting lets the group do some of the jobs, and returns the start offset that Kafka has stored.
+func leaveJobsWaiting(s *fixture.Site) (start int64) {
 	s.Create(jobsTopic, 1, 0)
 	setShareGroupSetting(s, "share.isolation.level", "read_committed")
 	setShareGroupSetting(s, "share.auto.offset.reset", "earliest")
@@ -90,7 +105,7 @@ func loseShareGroup(t *testing.T, store rig.Store) (start int64) {
 		}
 		jobs := pollJobs(s, worker, wait.Timeout())
 		if len(jobs) == 0 {
-			t.Fatalf("the group has got only %d jobs", done)
+			s.T.Fatalf("the group has got only %d jobs", done)
 		}
 		worker.MarkAcks(kgo.AckAccept, jobs...)
 		s.Must(worker.FlushAcks(s.Ctx))
@@ -104,12 +119,8 @@ func loseShareGroup(t *testing.T, store rig.Store) (start int64) {
 	s.Must(err)
 	o, _ := described[shareGroup].Offsets.Lookup(jobsTopic, 0)
 	if o.StartOffset < jobsDone-round || o.StartOffset > jobsDone {
-		t.Fatalf("the group's start offset: %+v", o)
+		s.T.Fatalf("the group's start offset: %+v", o)
 	}
-
-	since := time.Now()
-	s.Must(store.AwaitPoint(s.Ctx, s.ID, "all jobs", func(p *clusterstate.Point) bool { return p.State.Captured.After(since) }))
-	s.Must(c.Kill())
 	return o.StartOffset
 }
 

@@ -53,7 +53,7 @@ func TestKafkaRefusesInterruptedRestore(t *testing.T) {
 		t.Fatalf("the broker's startup on an unfinished restore: %v", err)
 	}
 
-	t.Log(f.Tierfs(restore...))
+	t.Log(restoreUploaded(f, restore...))
 	f.MustUp()
 	const more = 2400 // the client requires the topic to grow beyond its old end
 	f.MustDo("produce", "topic=orders", fmt.Sprint("records=", more), "batch=65536")

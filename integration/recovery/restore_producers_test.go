@@ -46,7 +46,7 @@ func TestRestoreWithAMillionProducers(t *testing.T) {
 	f.Must(f.Broker.Kill())
 	f.Must(f.Daemon.Stop())
 	f.Wipe()
-	if report := f.Tierfs(restore...); !strings.Contains(report, "Kafka rebuilds it from the previous snapshot") {
+	if report := restoreUploaded(f, restore...); !strings.Contains(report, "Kafka rebuilds it from the previous snapshot") {
 		t.Errorf("the restore prints %s", report)
 	}
 	f.MustUp()

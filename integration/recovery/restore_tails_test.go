@@ -19,6 +19,7 @@ func TestRestoreWithTails(t *testing.T) {
 	s.Evict()
 	s.BackedUp("payments", payments)
 	s.BackedUp("quiet", quiet)
+	s.AwaitNewPoint() // shows that no transaction is partial
 	volume := s.Status().Volume
 	s.Must(s.Broker.Kill())
 	s.Must(s.Daemon.Stop())

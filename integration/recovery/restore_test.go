@@ -29,7 +29,7 @@ func TestRestore(t *testing.T) {
 	f.Must(f.Broker.Kill())
 	f.Must(f.Daemon.Stop())
 	f.Wipe()
-	t.Log(f.Tierfs(restore...))
+	t.Log(restoreUploaded(f, restore...))
 
 	f.MustUp()
 	if n := f.ColdReads(); n > 0 {

@@ -49,7 +49,7 @@ func TestRecoveryOfDynamicVoter(t *testing.T) {
 	f.Must(f.Daemon.Stop())
 	f.Wipe()
 
-	output := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.BackingDir)
+	output := restoreUploaded(f, "restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.BackingDir)
 	command := formatCommand.FindStringSubmatch(output)
 	if command == nil {
 		t.Fatalf("restore prints no format command:\n%s", output)

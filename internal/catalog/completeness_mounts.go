@@ -1,11 +1,13 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/bucket/summary"
 	"github.com/tierfs/tierfs/internal/bucket/tail"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -25,15 +27,32 @@ func (k *Completeness) lacksByMounts(ctx context.Context, t Topic, name string) 
 		return "the newest records may be missing, because the backup was paused or failing at the unmount; " + remedy
 	}
 
-	pointsContinue := k.catalog.opt.Now.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
 	keptUp := func(v *Volume) bool {
 		// A last round is newer than the last status.
 		return v.hasBackupIn(tail.Unmounted) || k.summaryOf(ctx, v).BackupAgeSeconds < k.AnnouncedLoss().Seconds()
 	}
-	if pointsContinue || slices.ContainsFunc(replicas, keptUp) {
+	if k.pointsContinue() || slices.ContainsFunc(replicas, keptUp) {
 		return ""
 	}
 	return "records may be missing, because the last status of its mounts says that the backup was behind; " + remedy
+}
+
+// pointsContinue reports whether the newest point is within the announced loss. Newest must not be nil.
+func (k *Completeness) pointsContinue() bool {
+	return k.catalog.opt.Now.Sub(k.Newest.Ended) <= k.AnnouncedLoss()
+}
+
+// HasSurvivor reports whether another replica of a lost volume's log is running. A heartbeat outlasts its
+// mount, and a mount its broker. If the cluster writes points, Kafka must therefore have reported the
+// partition lately, and after the volume has missed a round of its backup.
+func (k *Completeness) HasSurvivor(lost *Volume, l *Log) bool {
+	if len(l.Running) == 0 || k.Newest == nil {
+		return len(l.Running) > 0
+	}
+	then, exists := k.Newest.Log(l.TopicID, NumberOf(l.Name))
+	interval := cmp.Or(k.Newest.State.Interval, time.Minute)
+	outlived := lost.Unmounted || k.Newest.State.Captured.Sub(lost.lastIndexed(false)) > 2*interval
+	return exists && then.End != clusterstate.UnknownEnd && outlived && k.pointsContinue()
 }
 
 // backsUp reports whether the volume has a replica of a partition, and its own tail index lists that.

@@ -186,7 +186,7 @@ func TestOpenTransaction(t *testing.T) {
 	b, v, o, _ := group(t)
 	v.Log("my-topic-3").Store(0, 2, slices.Concat(transactional(0, 8, false), transactional(1, 7, false), transactional(2, 8, true)), nil)
 	v.PutManifests()
-	open := findings(mustRun(t, o), catalog.OpenTransaction)
+	open := findings(mustLack(t, o), catalog.OpenTransaction)
 	w := b.Replica("w", 2, time.Minute)
 	w.Log("my-topic-3")
 	w.PutManifests()
@@ -208,7 +208,7 @@ func TestOpenTransactionWithoutSidecar(t *testing.T) {
 	last := l.Store(1, 2, slices.Concat(transactional(1, 8, false), transactional(2, 8, true)), nil)
 	v.PutManifests()
 	remove(t, b.Store, l.Key(last, bucket.SidecarSuffix))
-	if open := findings(mustRun(t, o), catalog.OpenTransaction); len(open) != 1 || open[0].From != 0 {
+	if open := findings(mustLack(t, o), catalog.OpenTransaction); len(open) != 1 || open[0].From != 0 {
 		t.Errorf("findings: %+v", open)
 	}
 }

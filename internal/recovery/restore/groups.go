@@ -63,8 +63,9 @@ func wasEmptied(v *catalog.Volume) bool {
 }
 
 func (k kafkaRules) compareWith(ctx context.Context, newest *clusterstate.Point) error {
-	if err := k.reportGroups(ctx, newest); err != nil || !wasEmptied(k.volume) {
-		return err
+	k.reportGroups(newest)
+	if !wasEmptied(k.volume) {
+		return nil
 	}
 
 	stored, _, err := k.catalog.Topics(ctx)
@@ -91,79 +92,45 @@ func (k kafkaRules) compareWith(ctx context.Context, newest *clusterstate.Point)
 
 // reportGroups says how the groups get their offsets back. That is a finding only if the store shows
 // that no broker has them.
-func (k kafkaRules) reportGroups(ctx context.Context, newest *clusterstate.Point) error {
+func (k kafkaRules) reportGroups(newest *clusterstate.Point) {
 	groups := countGroups(newest)
 	if groups == 0 {
-		k.reportShareGroups(newest)
-		return nil
-	}
-
-	// With later offsets, an application would skip the input whose results were not restored.
-	complete, err := k.catalog.NewestCompletePoint(ctx, k.volume.Cluster, k.extents())
-	if err != nil {
-		return err
-	}
-	point, caveat := newest, ""
-	switch {
-	case complete.Point != nil && countGroups(complete.Point) > 0:
-		point = complete.Point
-	case complete.HeldBackBy != "":
-		caveat = ". The groups may then skip work, because " + complete.HeldBackBy + " is older than their offsets"
-	}
-
-	at := point.Ended.UTC().Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
-	remedy := fmt.Sprintf("keep the consumers stopped, save the output of `tierfs offsets --from STORE --cluster %s --at %s --csv`, "+
-		"and apply it when the brokers run (docs/recover.md#all-replicas-are-gone)%s", human.ShellQuote(k.volume.Cluster), at, caveat)
-	what := "the offsets of " + human.Quantity(int64(groups), "consumer group")
-	switch {
-	case k.hasLocal(offsetsTopic):
-		k.note("the directory keeps its own %s. Only if that is outdated or incomplete, and no other broker has an in-sync replica, "+
-			"get %s from the store: %s", offsetsTopic, what, remedy)
-		return nil
-	case k.offsetsMaySurvive(newest):
-		k.note("%s are not restored. If no other broker has an in-sync replica of %s, %s", what, offsetsTopic, remedy)
-		return nil
-	}
-
-	f := catalog.PartitionFinding(catalog.GroupOffsets, "", "the store shows no broker that still has %s, or the state of transactions "+
-		"and share groups. To get the offsets back, %s", what, remedy)
-	k.result.Findings = append(k.result.Findings, f)
-	k.note("%s", f)
-	return nil
-}
-
-// reportShareGroups is reportGroups for a cluster that has no other groups.
-func (k kafkaRules) reportShareGroups(newest *clusterstate.Point) {
-	if len(newest.State.ShareGroups) == 0 || k.offsetsMaySurvive(newest) {
 		return
 	}
-	f := catalog.PartitionFinding(catalog.GroupOffsets, "", "the store shows no broker that still has the state of the share groups, "+
-		"so they would skip records. Reset them with kafka-share-groups.sh before their consumers start")
+
+	// The command looks for an earlier point itself if the restored logs do not reach this one.
+	at := newest.Ended.UTC().Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
+	remedy := fmt.Sprintf("keep the clients stopped, and when all brokers run, run `tierfs offsets --from STORE --at %s --apply "+
+		"--bootstrap-server HOST:PORT` (docs/recover.md#all-replicas-are-gone)", at)
+	what := "the offsets of " + human.Quantity(int64(groups), "group")
+	switch {
+	case k.hasLocal(offsetsTopic):
+		k.note("the directory keeps its own %s. Only if that is incomplete, and no other broker has an in-sync replica, "+
+			"get %s from the store: %s", offsetsTopic, what, remedy)
+		return
+	case k.offsetsMaySurvive(newest):
+		k.note("%s are not restored. If no other broker has an in-sync replica of %s, %s", what, offsetsTopic, remedy)
+		return
+	}
+
+	f := catalog.PartitionFinding(catalog.GroupOffsets, "", "the store shows no broker that still has %s, or the state of transactions. "+
+		"To get the offsets back, %s", what, remedy)
 	k.result.Findings = append(k.result.Findings, f)
 	k.note("%s", f)
 }
 
-// countGroups returns the number of groups that have an offset in a topic of the point.
+// countGroups returns the number of consumer groups and share groups that have an offset in a topic of the point.
 func countGroups(p *clusterstate.Point) (n int) {
 	exists := map[string]bool{}
 	for _, t := range p.State.Topics {
 		exists[t.ID] = true
 	}
-	for _, g := range p.State.Groups {
+	for _, g := range p.State.AllGroups() {
 		if slices.ContainsFunc(g.Offsets, func(o clusterstate.Offset) bool { return exists[o.TopicID] }) {
 			n++
 		}
 	}
 	return n
-}
-
-// extents returns how far this run restores each log.
-func (k kafkaRules) extents() (extents []catalog.Extent) {
-	for _, l := range k.logs {
-		topic := catalog.Topic{ID: l.TopicID, Name: catalog.TopicOf(l.Name)}
-		extents = append(extents, topic.Extent(catalog.NumberOf(l.Name), l.Log))
-	}
-	return extents
 }
 
 // offsetsMaySurvive reports whether this directory or another one may have a replica of the offsets.

@@ -45,7 +45,7 @@ func empty(r *catalogtest.Replica) {
 
 func TestUnrestored(t *testing.T) {
 	const (
-		first       = "--cluster C --at 2026-03-01T08:00:00.001Z --csv"
+		first       = "--at 2026-03-01T08:00:00.001Z --apply"
 		conditional = "If no other broker has an in-sync replica of __consumer_offsets"
 	)
 	for _, test := range []struct {
@@ -68,14 +68,12 @@ func TestUnrestored(t *testing.T) {
 			check(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, backing.SegmentName(0)), nil, 0o644))
 			w.options.Older = true
 		}, false, "the directory keeps its own __consumer_offsets"},
-		{"newest point is complete", func(w *groupsWorld) { w.addPoint(30, 20) }, true, "08:00:30.001Z"},
-		{"newest point is beyond the log", func(w *groupsWorld) { w.addPoint(30, 25) }, true, first},
-		{"all points are beyond the log", func(w *groupsWorld) { w.points[0].Logs[topicID][0].End = 25 }, true, "may then skip work, because t-0"},
+		{"newest point", func(w *groupsWorld) { w.addPoint(30, 20) }, true, "08:00:30.001Z"},
 		{"no groups", func(w *groupsWorld) { w.points[0].State.Groups = nil }, false, "!group"},
 		{"only share groups", func(w *groupsWorld) {
 			state := w.points[0].State
 			state.Groups, state.ShareGroups = nil, state.Groups
-		}, true, "kafka-share-groups.sh"},
+		}, true, first},
 		{"rehearsal", func(w *groupsWorld) { w.options.As = "clone" }, false, "!group"},
 		{"emptied without points", func(w *groupsWorld) {
 			empty(w.lost)

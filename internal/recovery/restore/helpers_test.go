@@ -125,6 +125,16 @@ func crashAt(t *testing.T, o Options, step string) {
 	t.Fatalf("the restore has ended without step %s: %v", step, err)
 }
 
+// mustLack is like mustRun for a restore that is incomplete.
+func mustLack(t *testing.T, o Options) Result {
+	t.Helper()
+	result, err := runAsPredicted(t, o)
+	if !errors.Is(err, ErrIncomplete) {
+		t.Fatalf("the restore returns %v", err)
+	}
+	return result
+}
+
 // mustRun runs a restore, and compares it with a dry run.
 func mustRun(t *testing.T, o Options) Result {
 	t.Helper()

@@ -43,6 +43,8 @@ type journal struct {
 	Partial bool `json:"partial,omitempty"`
 	// Behind has the partitions that lack more than the announced loss, and that no running replica can complete.
 	Behind []string `json:"behind,omitempty"`
+	// Split has the partitions whose last transactions may be partial.
+	Split []string `json:"split,omitempty"`
 	// DamagedBackups names the volumes whose unusable tail indexes may have had newer records.
 	DamagedBackups []string `json:"damaged_backups,omitempty"`
 	// TieredByBroker has the partitions that the directory lacks because the broker tiers them itself.

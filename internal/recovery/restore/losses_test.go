@@ -19,7 +19,7 @@ func TestNotUploaded(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	b.PutManifests(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
 	want := []string{"a-0: offsets 80 to 94 at least were not uploaded", "c-1: no segment was uploaded, and the partition had offsets up to at least 6"}
-	if got := mustRun(t, options(open(t, t.TempDir()), b)).Lost; !slices.Equal(got, want) {
+	if got := mustLack(t, options(open(t, t.TempDir()), b)).Lost; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

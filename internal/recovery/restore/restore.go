@@ -226,11 +226,13 @@ func (r *run) finish() (Result, error) {
 		return result, fmt.Errorf("%w: the directory can be mounted, but may lack the newest records, because the backup of %s is damaged",
 			ErrIncomplete, strings.Join(r.journal.DamagedBackups, ", "))
 	case len(r.journal.Behind) > 0:
-		return result, fmt.Errorf("%w: the directory can be mounted, but the backup was behind, so only another replica can have "+
-			"the later records; for example %s", ErrIncomplete, slices.Min(r.journal.Behind))
+		return result, fmt.Errorf("%w: the directory can be mounted, but lacks committed records, which only another replica "+
+			"can have; for example %s", ErrIncomplete, slices.Min(r.journal.Behind))
 	case len(r.journal.TieredByBroker) > 0:
 		return result, fmt.Errorf("%w: the directory can be mounted, but lacks the partitions that Iggy tiers itself, such as %s",
 			ErrIncomplete, slices.Min(r.journal.TieredByBroker))
+	case len(r.journal.Split) > 0:
+		return result, splitError(r.journal.Split)
 	case lacksGroups:
 		return result, ErrNoOffsets
 	}

@@ -167,6 +167,7 @@ func (r kafkaRules) reportNotUploaded(ends map[layout.Partition]uint64) {
 		}
 		r.result.Findings = append(r.result.Findings, f)
 		r.result.Lost = append(r.result.Lost, f.String())
+		r.checkNotUploaded(f)
 	}
 	slices.Sort(r.result.Lost)
 }

@@ -76,10 +76,12 @@ func (k kafkaRules) finalize(ctx context.Context, l *catalog.Reader) (bool, erro
 	k.rebuildsSnapshot[l.Name] = rebuilds
 	k.mu.Unlock()
 
-	if l.Tail != nil { // its open transactions are found while it is downloaded
-		return true, nil
+	if l.Tail == nil { // the open transactions of a tail are found while it is downloaded
+		if err := l.Transactions.FindOpen(ctx); err != nil {
+			return true, err
+		}
 	}
-	return true, l.Transactions.FindOpen(ctx)
+	return true, k.checkTransactions(ctx, l)
 }
 
 func (k kafkaRules) ownsUnknown(l *catalog.Reader) bool {

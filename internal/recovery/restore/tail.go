@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/catalog"
@@ -71,25 +70,6 @@ func (r *run) damagedBackups(partitions []string) (names []string) {
 		}
 	}
 	return names
-}
-
-// checkComplete notes a log of which a recovery point proves a larger loss than announced. Unreadable points are
-// no reason to refuse the records, and [kafkaRules.reportUnrestored] reports them.
-func (r *run) checkComplete(ctx context.Context, l *catalog.Reader) {
-	if r.volume.Cluster == "" || len(l.Running) > 0 || r.Gaps == TruncateAtGaps {
-		return
-	}
-	r.readPoints.Do(func() { r.stored, _ = r.catalog.Completeness(ctx, r.volume.Cluster, time.Time{}) })
-	if r.stored == nil {
-		return
-	}
-
-	topic := catalog.Topic{ID: l.TopicID, Volumes: r.catalog.Volumes()}
-	if text := r.stored.Lacks(ctx, topic, l.Log); text != "" {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.journal.Behind = append(r.journal.Behind, l.Name+": "+text)
-	}
 }
 
 // inheritBackup records that the volume has tails in the store, so that a mount with the backup off

@@ -91,7 +91,7 @@ func TestTransactionsInTheTail(t *testing.T) {
 	v.PutManifests()
 	v.Backup()
 	crashAt(t, o, "plant:done")
-	open := findings(mustRun(t, o), catalog.OpenTransaction)
+	open := findings(mustLack(t, o), catalog.OpenTransaction)
 	if len(open) != 1 || open[0].From != 3 || !strings.Contains(open[0].Text, "producer 8") {
 		t.Errorf("the open transactions are %v", open)
 	}

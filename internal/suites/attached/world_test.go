@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -129,10 +130,16 @@ func (w *world) broker(name, cluster string) *broker {
 	return b
 }
 
-// checkpoint writes Kafka's checkpoints. They apply only to the partitions that exist by then.
+// checkpoint writes Kafka's checkpoints. They have only the partitions that exist by then.
 func (b *broker) checkpoint() {
+	var entries []string
+	for _, topic := range []string{"t", "u"} {
+		if _, err := os.Stat(filepath.Join(b.Dir, topic+"-0")); err == nil {
+			entries = append(entries, topic+" 0 90\n")
+		}
+	}
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-		b.WriteFile(name, []byte("0\n2\nt 0 90\nu 0 90\n"))
+		b.WriteFile(name, fmt.Appendf(nil, "0\n%d\n%s", len(entries), strings.Join(entries, "")))
 	}
 }
 
