@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
@@ -75,10 +74,7 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 // use makes l the directory's log. It fails unless l has the plan's whole range.
 func (d *directory) use(ctx context.Context, l *catalog.Reader) error {
 	for _, f := range catalog.Losses(l.Findings()) {
-		accepted := slices.ContainsFunc(d.Partition.Findings, func(text string) bool {
-			return strings.Contains(text, f.Text)
-		})
-		if f.From < d.end && f.To >= d.start && !accepted {
+		if f.From < d.end && f.To >= d.start { // even an accepted loss is outside the plan's range
 			return fmt.Errorf("%s: %w", f.Text, errChanged)
 		}
 	}
