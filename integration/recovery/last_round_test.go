@@ -56,7 +56,7 @@ func TestLastRecordsOfADeletedTopic(t *testing.T) {
 		})
 
 		// The last transactions are after the last recovery point.
-		t.Log(s.Tierfs(s.AttachArgs(store, "own", "--topic", name, "--split-transactions", s.View())...))
+		t.Log(s.Tierfs(s.AttachArgs(store, "own", "--topic", name, s.View())...))
 		s.Attached(name, l, 0)
 	}
 }
