@@ -103,7 +103,7 @@ func (g *generator) whyNoCut(ctx context.Context, p *clusterstate.Point, cuts []
 		case !g.Until.IsZero():
 			return "they continue after the last recovery point before --until; " + atPoint
 		case !c.source.Deleted.IsZero(): // the topics that remain have their parts of the later transactions
-			return c.Name + " was deleted after the last complete recovery point, and not all of the topics are known to have ended; " + atPoint
+			return c.Name + " was deleted after the last complete recovery point, and the store does not have the last rounds of all selected topics, which can take a minute; " + atPoint
 		case c.source.IsUnmounted():
 			return "the source was unmounted after its last complete recovery point, and the store does not show a clean shutdown of all its brokers; " + atPoint
 		case lag > 0:
