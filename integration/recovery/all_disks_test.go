@@ -39,7 +39,7 @@ func TestAllDisksLost(t *testing.T) {
 		e.Must(e.cluster.LoseMetadata(fixture.ClusterNamed("second")))
 		e.Must(e.cluster.Up(e.Ctx))
 		e.Site = fixture.NewSite(e.Node, "second")
-		e.run(e.guide("A lost cluster", time.Time{})[0])
+		e.run(e.guide("A lost cluster", time.Time{})[0] + " --at latest")
 		e.hasEverything()
 	})
 }
