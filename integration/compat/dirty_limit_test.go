@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,11 +41,8 @@ func TestFullDiskUnderRaisedLimit(t *testing.T) {
 	old := fixture.BinaryOfCommit(t, lastRelease)
 	for name, takeOver := range map[string]func(*fixture.Plain){
 		"same daemon": func(*fixture.Plain) {},
-		"crash": func(p *fixture.Plain) {
-			p.KillDaemon()
-			checkRaisedLimit(p)
-		},
-		"downgrade": func(p *fixture.Plain) { switchTo(p, old) },
+		"crash":       crashUnderLimit,
+		"downgrade":   func(p *fixture.Plain) { switchTo(p, old) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := disktest.Mount(t, disktest.XFS, 16<<30, "")
@@ -57,7 +55,7 @@ func TestFullDiskUnderRaisedLimit(t *testing.T) {
 
 			broker.do("sync") // the new daemon gets a WRITE for each partition
 			p.Eventually("the limit has risen", func() bool { return dirtyLimit(p) > 2*baseLimit })
-			checkRaisedLimit(p)
+			checkLimit(p, baseLimit*9/8)
 			for range dirtyRounds {
 				broker.do("append")
 			}
@@ -76,6 +74,15 @@ func TestFullDiskUnderRaisedLimit(t *testing.T) {
 			p.Stop()
 		})
 	}
+}
+
+// crashUnderLimit checks that the next daemon continues with the limit. That falls by a sixteenth each
+// second since the disk has filled, so its value depends on how long the machine took for that.
+func crashUnderLimit(p *fixture.Plain) {
+	p.T.Helper()
+	before := dirtyLimit(p)
+	steps := p.KillDaemon().Seconds() + 3 // each daemon may take a step at once, and the kernel's value drifts
+	checkLimit(p, int64(float64(before)*math.Pow(15.0/16, steps)))
 }
 
 func switchTo(p *fixture.Plain, binary string) {
@@ -97,12 +104,13 @@ func dirtyLimit(p *fixture.Plain) int64 {
 	return limit
 }
 
-func checkRaisedLimit(p *fixture.Plain) {
+// checkLimit checks that the limit has a least value, and that the reserve covers it.
+func checkLimit(p *fixture.Plain, least int64) {
 	p.T.Helper()
 	var reserve unix.Stat_t
 	p.Must(unix.Stat(p.Path(".tierfs/reserve/late"), &reserve))
-	if limit := dirtyLimit(p); limit < baseLimit*9/8 || reserve.Blocks*512 < limit {
-		p.T.Fatalf("a limit of %d bytes has a reserve of %d", limit, reserve.Blocks*512)
+	if limit := dirtyLimit(p); limit < least || reserve.Blocks*512 < limit {
+		p.T.Fatalf("a limit of %d bytes, which should be at least %d, has a reserve of %d", limit, least, reserve.Blocks*512)
 	}
 }
 
