@@ -46,7 +46,9 @@ func ExplainReason(reason string) string {
 		status.ReasonActive:       "The broker appends to the last segment of each partition. A smaller segment size or roll time of the topic seals it sooner.",
 		layout.RecoveryPoint: "Kafka has not checkpointed the segment as flushed yet. " +
 			"Try again after log.flush.offset.checkpoint.interval.ms (default 60 s), or after the next segment roll.",
-		layout.HighWatermark:  "Kafka has not checkpointed the segment as committed yet, so tierfs neither uploads nor evicts it. Try again in a few seconds, or check for lagging replicas.",
+		layout.HighWatermark: "Kafka has not checkpointed the segment as committed yet, so tierfs neither uploads nor evicts it. " +
+			"Try again in a few seconds, or check for lagging replicas. In a copied directory without a broker, the checkpoints may be " +
+			"older than the partitions, and then do not count: run `touch *-checkpoint` in the mount point.",
 		layout.Compaction:     "Kafka's log cleaner rewrites the segments of compacted topics, so tierfs keeps them local. A topic rule with evict_compacted changes that; see docs/configure.md#compacted-topics.",
 		layout.InternalTopic:  "The broker's internal topics, such as __consumer_offsets, always stay local.",
 		layout.NotPartition:   "The directory is not a partition of the broker.",
