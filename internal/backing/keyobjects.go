@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -56,3 +57,26 @@ func WriteKeyObject(root int, name string, object []byte) error {
 	}
 	return err
 }
+
+// RolloutFile is the file in .tierfs that has the time at which a volume without an identity first saw
+// that another volume of its cluster encrypts. Versions that do not know the file ignore it.
+const RolloutFile = "encryption-rollout"
+
+// RolloutBegan returns the time in the [RolloutFile]. If it cannot read one, it records and returns the
+// present, so that a full or damaged disk does not stop the uploads.
+func RolloutBegan(root int) (began time.Time) {
+	state, err := openDir(root, StateDir)
+	if err != nil {
+		return time.Now()
+	}
+	defer unix.Close(state)
+
+	if ReadJSON(state, RolloutFile, &began) != nil {
+		began = time.Now()
+		_ = WriteJSON(state, RolloutFile, began) // the next call tries again
+	}
+	return began
+}
+
+// EndRollout removes the [RolloutFile]. After an error, the next call tries again.
+func EndRollout(root int) { _ = linux.Unlink(root, StateDir+"/"+RolloutFile, 0) }

@@ -10,9 +10,10 @@ import (
 func TestForgottenVolumeStopsAfterADay(t *testing.T) {
 	inBubble(t, func(t *testing.T, f fixture) {
 		f.putVolume(codec.StaticKeys(nil), "own", "ours")
+		disk := newDisk(t)
 		start := func() *Ring {
 			r := f.command(Settings{})
-			r.Maintain(Volume{Root: newDisk(t), Identity: func() (_, _, _ string) { return "own", "own", "ours" }})
+			r.Maintain(Volume{Root: disk, Identity: func() (_, _, _ string) { return "own", "own", "ours" }})
 			return r
 		}
 		uploadsAfter := func(r *Ring, d time.Duration) error {
@@ -27,6 +28,11 @@ func TestForgottenVolumeStopsAfterADay(t *testing.T) {
 		f.putVolume(keys, "stranger", "theirs")
 		must(t, uploadsAfter(r, 72*time.Hour))
 		f.putVolume(keys, "other", "ours")
+		must(t, uploadsAfter(r, 0))
+
+		// Neither does a restart, and it does not begin the day again.
+		r = start()
+		must(t, uploadsAfter(r, 0))
 		must(t, uploadsAfter(r, 23*time.Hour))
 
 		failsWith(t, uploadsAfter(r, 2*time.Hour), "volume other of this cluster encrypts")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/codec"
@@ -25,8 +26,6 @@ type plainVerdict struct {
 	// isFinal is set unless the store has keys and the volume has no cluster id yet.
 	isFinal     bool
 	encryptedBy string // a volume that forbids plain uploads, or ""
-	// allPlainAt is the time of the last check at which no volume of the cluster encrypted, or zero.
-	allPlainAt time.Time
 }
 
 func (v plainVerdict) refusal() error {
@@ -56,7 +55,7 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 	if settings.DecryptOnly || r.MustEncrypt() {
 		return nil
 	}
-	objects, names, err := r.bucket.list(ctx)
+	_, names, err := r.bucket.list(ctx)
 	isDenied := errors.Is(err, objstore.ErrAuth) // the credentials may be limited to the volume
 	if err != nil && !isDenied {
 		return err
@@ -64,7 +63,7 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 
 	verdict := plainVerdict{isKnown: true, isFinal: true}
 	if v != nil && (isDenied || len(names) > 0) {
-		verdict, err = r.judgePlainUploads(ctx, v, objects)
+		verdict, err = r.judgePlainUploads(ctx, v)
 		if err != nil {
 			return err
 		}
@@ -82,8 +81,8 @@ func (r *Ring) checkPlainUploads(ctx context.Context, settings Settings, epoch i
 	return nil
 }
 
-// judgePlainUploads decides about a volume, given the store's key objects. There are none if they may not be listed.
-func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume, keys map[string]objstore.Info) (plainVerdict, error) {
+// judgePlainUploads decides about a volume whose store has keys, or may have.
+func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume) (plainVerdict, error) {
 	name, id, cluster := v.Identity()
 	verdict := plainVerdict{isKnown: true, isFinal: cluster != ""}
 	if cluster == "" {
@@ -101,26 +100,15 @@ func (r *Ring) judgePlainUploads(ctx context.Context, v *Volume, keys map[string
 	if err != nil {
 		return verdict, err
 	}
-	r.mu.Lock()
-	verdict.allPlainAt = r.state.plain.allPlainAt
-	r.mu.Unlock()
 	if other == "" {
-		verdict.allPlainAt = time.Now()
-	} else if !hasUploaded || isRolloutOver(keys, verdict.allPlainAt) {
+		backing.EndRollout(v.Root)
+		return verdict, nil
+	}
+
+	if !hasUploaded || time.Since(backing.RolloutBegan(v.Root)) > rolloutPeriod {
 		verdict.encryptedBy = other
 	}
 	return verdict, nil
-}
-
-// isRolloutOver reports whether a cluster that encrypts has done so for rolloutPeriod. It has begun with
-// the oldest key, unless that is another cluster's.
-func isRolloutOver(keys map[string]objstore.Info, allPlainAt time.Time) bool {
-	for _, o := range keys {
-		if time.Since(o.Modified) > rolloutPeriod {
-			return time.Since(allPlainAt) > rolloutPeriod
-		}
-	}
-	return false
 }
 
 // findEncrypting returns a volume of the cluster that encrypts, or "". own is the name of the ring's volume.
