@@ -67,10 +67,9 @@ func TestCopiesAreEncrypted(t *testing.T) {
 
 // A store key opens all topics of its store, so the target must read its topic without the source's keys.
 func TestTargetGetsNoKeyOfTheSource(t *testing.T) {
-	for name, c := range map[string]struct{ sameBucket, plain, compress bool }{
+	for name, c := range map[string]struct{ sameBucket, compress bool }{
 		"another prefix": {sameBucket: true},
 		"another bucket": {compress: true},
-		"a plain target": {sameBucket: true, plain: true, compress: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := &broker{ring: newRing(t), compress: c.compress}
@@ -78,9 +77,6 @@ func TestTargetGetsNoKeyOfTheSource(t *testing.T) {
 			store, from, keyRing := sim.New(sim.Options{}), src.store, newRing(t)
 			if c.sameBucket {
 				store, from = src.store, nil
-			}
-			if c.plain {
-				keyRing = nil
 			}
 			before := keys(store, ".log")
 
@@ -90,13 +86,26 @@ func TestTargetGetsNoKeyOfTheSource(t *testing.T) {
 				b.verify(plan, want)
 			}
 			copies := slices.DeleteFunc(keys(store, ".log"), func(key string) bool { return slices.Contains(before, key) })
-			if len(copies) != 3 || (!c.plain && len(keyRing.Loaded()) != 1) {
+			if len(copies) != 3 || len(keyRing.Loaded()) != 1 {
 				t.Fatalf("the replicas have the copies %q, or a key of the source", copies)
 			}
-			if content, _ := store.Bytes(copies[0]); codec.IsEncrypted(content) == c.plain {
-				t.Errorf("the copy is encrypted: %t", c.plain)
+			if content, _ := store.Bytes(copies[0]); !codec.IsEncrypted(content) {
+				t.Error("the copy is plain")
 			}
 		})
+	}
+}
+
+// A target that does not encrypt would store the source's records in the clear.
+func TestPlainTargetGetsNoDecryptedCopy(t *testing.T) {
+	src := &broker{ring: newRing(t)}
+	plan, _, _ := newEncodedSource(t, src)
+	before := keys(src.store, ".log")
+
+	b := &broker{store: src.store, fromRing: src.ring, prefix: "q", name: "a", cluster: "fresh", node: 1}
+	why := b.format(t).start().refusal(plan)
+	if !strings.Contains(why, "in the clear") || b.has("new-0") || !slices.Equal(keys(src.store, ".log"), before) {
+		t.Errorf("the refusal is %q, and the store has %q", why, keys(src.store, ".log"))
 	}
 }
 

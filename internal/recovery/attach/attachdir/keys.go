@@ -20,7 +20,10 @@ import (
 )
 
 // A store key opens all topics of its store, so an attach gives the mount's store no key of the source. A
-// segment whose key that store lacks is foreign: it is decrypted, and copied like a plain one.
+// segment whose key that store lacks is foreign: it is decrypted, and copied with the mount's own key.
+
+var errPlainTarget = fmt.Errorf("%w: the segments are encrypted, and this mount would copy them in the clear; "+
+	"remove encryption.decrypt_only from the target's mounts and reload them, at least for this attach", codec.ErrKey)
 
 // prepareKeys looks up the key for the directory's copies, and finds its foreign segments.
 func (d *directory) prepareKeys(ctx context.Context) (err error) {
@@ -79,6 +82,10 @@ func (d *directory) findForeign(ctx context.Context, encrypted []piece) error {
 			if hasKeys || err != nil {
 				return err
 			}
+			if d.key == nil {
+				return errPlainTarget
+			}
+
 			c := p.segment.Copies[0]
 			digest, err := d.plainDigest(ctx, remote.Of(*c.Registration, c.Marker))
 
