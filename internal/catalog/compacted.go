@@ -183,7 +183,6 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 			g.segments = append(g.segments, s)
 		case len(s.Copies) > 0:
 			cb.seeding.Private = true
-			g.next = max(g.next, s.Start)
 			return g
 		default:
 			g.holes = append(g.holes, hole{max(s.Start, cb.Start), s.End})
