@@ -33,6 +33,9 @@ func TestCheckRepairsAMount(t *testing.T) {
 	}
 	wantUploads(p, uploads)
 	p.VerifyAll()
+
+	wantExit(p, 0, "", "pause")
+	wantExit(p, 0, ": 0 findings", "check", "--repair")
 }
 
 // TestCheckRepairLeavesADisputedSegment gives a backing file valid batches that its object lacks.

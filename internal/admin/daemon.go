@@ -24,6 +24,8 @@ type Daemon interface {
 
 	// Evict uploads and evicts the segments that are due. Its result is valid with an error too.
 	Evict(ctx context.Context, what EvictRequest, progress func(EvictStep)) (EvictResult, error)
+	// Repair makes the repairs with which Evict begins.
+	Repair(ctx context.Context, repaired func(EvictStep)) (EvictResult, error)
 	// PlanEviction returns the expected result of Evict, and changes nothing.
 	PlanEviction(ctx context.Context, what EvictRequest) (EvictResult, error)
 	// Rehydrate turns remote segments into local files. Its progress counts bytes.

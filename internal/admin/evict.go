@@ -6,8 +6,6 @@ import "context"
 type EvictRequest struct {
 	Topic string `json:"topic"` // patterns, separated by NUL; "" = every topic
 	All   bool   `json:"all"`   // ignore local retention
-	// RepairOnly ends the request after the repairs of damaged segments.
-	RepairOnly bool `json:"repair_only,omitempty"`
 }
 
 // EvictStep is one step of an eviction.
@@ -52,6 +50,15 @@ func (c *Client) Evict(ctx context.Context, request EvictRequest, progress func(
 	return evictRoute.call(ctx, c, request, func(l Line) {
 		if l.Step != nil {
 			progress(*l.Step)
+		}
+	})
+}
+
+// Repair requests only the repairs with which an eviction begins, and calls repaired for each segment.
+func (c *Client) Repair(ctx context.Context, repaired func(EvictStep)) (EvictResult, error) {
+	return repairRoute.call(ctx, c, none{}, func(l Line) {
+		if l.Step != nil {
+			repaired(*l.Step)
 		}
 	})
 }

@@ -37,6 +37,12 @@ var (
 			return d.Evict(ctx, r, func(step EvictStep) { send(Line{Step: &step}) })
 		},
 	}
+	repairRoute = streamRoute[none, EvictResult]{
+		path: "/repair", result: evictRoute.result,
+		serve: func(d Daemon, ctx context.Context, _ none, send func(Line)) (EvictResult, error) {
+			return d.Repair(ctx, func(step EvictStep) { send(Line{Step: &step}) })
+		},
+	}
 	checkRoute = streamRoute[CheckRequest, CheckResult]{
 		path: "/check", result: func(l *Line) **CheckResult { return &l.Checked },
 		serve: func(d Daemon, ctx context.Context, r CheckRequest, send func(Line)) (CheckResult, error) {
@@ -79,7 +85,7 @@ func routes(d Daemon) http.Handler {
 	for _, r := range []route{
 		statusRoute, segmentsRoute, partitionsRoute,
 		pauseRoute, resumeRoute, reloadRoute, rescueRoute, dryRunRoute, dropCacheRoute, ownRoute, unmountRoute,
-		evictRoute, checkRoute, rehydrateRoute, seedRoute, prepareAttachRoute, discardAttachRoute,
+		evictRoute, repairRoute, checkRoute, rehydrateRoute, seedRoute, prepareAttachRoute, discardAttachRoute,
 		warmRoute, warmTopicsRoute, upgradeRoute,
 	} {
 		r.register(mux, d)

@@ -140,13 +140,9 @@ const evictManifestTimeout = time.Minute
 // the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
-	step := func(s evict.Step) { progress(admin.EvictStep(s)) }
-	if what.RepairOnly {
-		r, err := c.background.Evictor.RepairNow(ctx, step)
-		return evictResult(r), err
-	}
-
-	r, err := c.background.Evictor.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, step)
+	r, err := c.background.Evictor.EvictNow(ctx, config.DecodeTopicFilter(what.Topic).Func(), what.All, func(s evict.Step) {
+		progress(admin.EvictStep(s))
+	})
 	result := evictResult(r)
 	// A command that has achieved nothing but a failure does not wait for the store again.
 	isStored := r.EvictedBefore.Segments+r.UploadedBefore.Segments+r.Uploaded.Segments+r.Shared.Segments > 0
@@ -156,6 +152,13 @@ func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, pro
 		result.ManifestsPending = !c.manifests.Flush(ctx)
 	}
 	return result, err
+}
+
+// Repair implements admin.Daemon.
+func (c *volumeCommands) Repair(ctx context.Context, repaired func(admin.EvictStep)) (admin.EvictResult, error) {
+	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why a repair fails
+	r, err := c.background.Evictor.RepairNow(ctx, func(s evict.Step) { repaired(admin.EvictStep(s)) })
+	return evictResult(r), err
 }
 
 // PlanEviction serves `tierfs evict --dry-run`.

@@ -17,24 +17,15 @@ import (
 func (d DirectoryCheck) repairMounted(ctx context.Context, client *admin.Client, dir string) (admin.CheckResult, error) {
 	// The check comes first, because it shows the mount the damage that it has not noticed.
 	checked, err := client.Check(ctx, d.CheckRequest, func(admin.Finding) {}, d.Progress)
-	if err != nil {
+	if err != nil || checked.Findings == 0 {
 		return checked, err
 	}
 
-	repairs, err := client.Evict(ctx, admin.EvictRequest{RepairOnly: true}, func(s admin.EvictStep) {
-		if s.Action == "repair" {
-			d.Repaired(admin.Repair{Path: s.Segment, Done: "put the original records back from the store"})
-		}
+	repairs, repairErr := client.Repair(ctx, func(s admin.EvictStep) {
+		d.Repaired(admin.Repair{Path: s.Segment, Done: "put the original records back from the store"})
 	})
-	if err != nil {
-		return checked, err
-	}
-
-	// The mount repairs a corrupt segment as soon as it knows of it, so any finding may be outdated.
-	if checked.Findings > 0 {
-		checked, err = client.Check(ctx, d.CheckRequest, d.Report, d.Progress)
-	}
-	return checked, cmp.Or(err, RepairError(repairs), offlineRepairError(checked, dir))
+	checked, err = client.Check(ctx, d.CheckRequest, d.Report, d.Progress)
+	return checked, cmp.Or(err, repairErr, RepairError(repairs), offlineRepairError(checked, dir))
 }
 
 // offlineRepairError returns an error if a check has findings that only an unmounted repair can fix.
