@@ -22,7 +22,7 @@ import (
 // need no arguments. "*" stands for all commands of a file.
 var mentions = map[string][]string{
 	"internal/admin/client.go":                            {"mount"},
-	"cmd/tierfs/cmd_cat_schemas.go":                       {"cat --include-removed"},
+	"cmd/tierfs/ctl/cat_schemas.go":                       {"cat --include-removed"},
 	"cmd/tierfs/cmd_keys.go":                              {"keys add", "keys new", "keys remove"},
 	"cmd/tierfs/report/encryption.go":                     {"keys add", "keys rotate"},
 	"cmd/tierfs/cmd_take_ownership.go":                    {"rehydrate --off"},
@@ -34,6 +34,7 @@ var mentions = map[string][]string{
 	"internal/catalog/transactions.go":                    {"attach --rename"},
 	"internal/broker/kafkaclient/verify.go":               {"serve"},
 	"internal/recovery/attach/attachplan/authenticate.go": {"attach"},
+	"internal/recovery/attach/groups_apply.go":            {"attach", "restore"},
 	"internal/recovery/attach/attachplan/file.go":         {"attach --generate"},
 	"internal/backing/guard.go":                           {"mount"},
 	"internal/backing/packed.go":                          {"mount"},

@@ -3,10 +3,10 @@
 package recovery
 
 import (
-	"context"
 	"os"
 	"path/filepath"
-	"sync"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +39,11 @@ func TestAllDisksLost(t *testing.T) {
 		e.Must(e.cluster.LoseMetadata(fixture.ClusterNamed("second")))
 		e.Must(e.cluster.Up(e.Ctx))
 		e.Site = fixture.NewSite(e.Node, "second")
-		e.run(e.guide("A lost cluster", time.Time{})[0] + " --at latest")
+		attach := e.guide("A lost cluster", time.Time{})[0]
+		output := e.run("(" + attach + `) 2>&1 || echo "exit status $?"`)
+		if strings.Contains(output, "exit status") {
+			e.run(attach + " " + regexp.MustCompile(`--at \S+`).FindString(output))
+		}
 		e.hasEverything()
 	})
 }
@@ -68,14 +72,14 @@ func loseAllDisks(t *testing.T) (*emptiedCluster, int64) {
 	e.Must(e.Store.AwaitRecords(e.Ctx, e.ID, jobsTopic, map[int32]int64{0: jobsInAll}))
 	e.Create("payments", 2, 0, "replication=2")
 	e.saved()
-	stop := transactUntilStopped(e.Site, "payments")
+	producer := leaveTransactionOpen(e.Site, "payments")
 
 	e.volumes = map[*fixture.Node]string{}
 	for _, f := range c.Nodes {
 		e.volumes[f] = f.Status().Volume
 	}
 	c.MustEach(func(r *rig.Rig) error { return r.Broker.Kill() })
-	stop()
+	producer.Close()
 	for _, f := range c.Nodes {
 		f.Must(f.Daemon.Stop())
 		f.Wipe()
@@ -83,26 +87,11 @@ func loseAllDisks(t *testing.T) (*emptiedCluster, int64) {
 	return e, start
 }
 
-// transactUntilStopped commits transactions without a pause, and returns once the store has some of them.
-func transactUntilStopped(s *fixture.Site, topic string) (stop func()) {
-	client := pipelineClient(s, kgo.TransactionalID(topic))
-	ctx, cancel := context.WithCancel(s.Ctx)
-	var running sync.WaitGroup
-	running.Go(func() {
-		for client.BeginTransaction() == nil {
-			client.ProduceSync(ctx, &kgo.Record{Topic: topic}, &kgo.Record{Topic: topic, Partition: 1})
-			if client.EndTransaction(ctx, kgo.TryCommit) != nil {
-				return
-			}
-		}
-	})
-	s.Eventually("the store has transactions", func() (bool, error) {
-		r, err := s.Daemon.Run(s.Ctx, "cat", "--config", s.Daemon.Config(), "--count", "1", topic)
-		return r.Stdout != "", err
-	})
-	return func() {
-		cancel()
-		client.Close()
-		running.Wait()
-	}
+// leaveTransactionOpen returns once the store has the records of an open transaction in two partitions.
+func leaveTransactionOpen(s *fixture.Site, topic string) *kgo.Client {
+	client := pipelineClient(s, kgo.TransactionalID(topic), kgo.TransactionTimeout(15*time.Minute))
+	s.Must(client.BeginTransaction())
+	s.Must(client.ProduceSync(s.Ctx, &kgo.Record{Topic: topic}, &kgo.Record{Topic: topic, Partition: 1}).FirstErr())
+	s.Must(s.Store.AwaitRecords(s.Ctx, s.ID, topic, map[int32]int64{0: 1, 1: 1}))
+	return client
 }

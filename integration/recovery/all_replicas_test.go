@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/integration/internal/rig"
@@ -153,8 +155,28 @@ func (e *emptiedCluster) restoreAll(check func(output string), restored func()) 
 		e.follow(f, steps[2])
 	}
 	e.Site = fixture.NewSite(e.Node, "first") // the old client has connections to the stopped brokers
-	e.saved()                                 // a point without groups
+	e.restartWithoutLeader()
+	e.saved() // a point without groups
 	e.run(e.guide(allReplicasGone, at)[3])
+}
+
+// restartWithoutLeader restarts the brokers of the partitions that have no leader, as the page says.
+func (e *emptiedCluster) restartWithoutLeader() {
+	topics, err := e.Admin.ListTopicsWithInternal(e.Ctx)
+	e.Must(err)
+	restarts := map[int32]bool{}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		for _, node := range p.Replicas {
+			restarts[node] = restarts[node] || p.Leader < 0
+		}
+	})
+	for _, f := range e.cluster.Nodes {
+		if restarts[int32(e.cluster.ID(f))] {
+			e.T.Logf("broker %d has a partition without a leader", e.cluster.ID(f))
+			f.Must(f.Broker.Stop())
+			f.Must(f.Broker.Start(f.Ctx))
+		}
+	}
 }
 
 // attach formats the brokers in place for a new cluster, whose id is derived from name.

@@ -76,7 +76,7 @@ func TestUntilAfterAnUnmount(t *testing.T) {
 		time.Sleep(time.Until(segmenttest.Time(1000)))
 		b := catalogtest.New(t)
 		r := b.Replica("a", 1, 0)
-		r.Log("t-0").Upload(0, 10)
+		l := r.Log("t-0").Upload(0, 5).Tail(5, 10)
 		r.PutManifests()
 		writePoint(t, b, 10)
 
@@ -88,6 +88,10 @@ func TestUntilAfterAnUnmount(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		before := Options{Until: time.Now()}
 		time.Sleep(10 * time.Second)
+		r.Backup()
+		expect(t, b, before, 0, 10, "no later recovery point has this partition") // the broker may have been killed
+
+		l.Final = true
 		r.Finish()
 		r.Backup()
 

@@ -27,7 +27,7 @@ import (
 //	the records before 12:01   unknown, until the next point arrives
 //	what the store has         no failure, because the store reaches the point of 11:55
 //
-// Without a point, a log is complete up to the time of its newest record, or if it is known to have ended.
+// Without a point, a log is complete up to the time of its newest record, or after an orderly end.
 
 // verdict says whether a log has all records before a time. A log is complete only by evidence.
 type verdict int
@@ -149,30 +149,30 @@ func (k *Completeness) judge(ctx context.Context, t Topic, l *Log) (_ verdict, r
 		return completeUnless(k.lacksAt(k.Newest, l))
 	case lacksAtDeletion(t, l) != "":
 		return incomplete, lacksAtDeletion(t, l)
-	case !t.Deleted.IsZero() && t.Coverage(number) == Covered: // the backup has its last round
+	}
+
+	// No later point has the partition, so the log must have ended. A killed broker's has not.
+	switch v := k.unmountedBefore(k.until, []Topic{t}); {
+	case v != nil:
+		return unknown, fmt.Sprintf("volume %s was unmounted at %s, and Kafka may have run without tierfs since",
+			v.Name, human.Time(k.lastWrite(v)))
+	case k.HasEnded(ctx, t, l):
 		return complete, ""
 	case k.Newest == nil:
 		return unknown, "it has neither a later record nor a recovery point; " +
 			"the mounts write those with backup.enabled and kafka.bootstrap_servers"
 	}
-	return k.judgeStopped(ctx, t, l)
+	return unknown, "no later recovery point has this partition; `tierfs status` on its brokers says why"
 }
 
-// judgeStopped is judge for a log that no later point has. Once its brokers have stopped, none can arrive.
-func (k *Completeness) judgeStopped(ctx context.Context, t Topic, l *Log) (_ verdict, reason string) {
-	topics := []Topic{t}
-	if v := k.unmountedBefore(k.until, topics); v != nil {
-		return unknown, fmt.Sprintf("volume %s was unmounted at %s, and Kafka may have run without tierfs since",
-			v.Name, human.Time(k.lastWrite(v)))
+// HasEnded reports whether a log reaches its partition's [Completeness.FinalEnd].
+func (k *Completeness) HasEnded(ctx context.Context, t Topic, l *Log) bool {
+	factor := 1
+	if k.Newest != nil && k.Newest.State.Topic(t.ID) != nil {
+		factor = int(k.Newest.State.Topic(t.ID).Replicas)
 	}
-
-	deadline := k.until.Add(k.AnnouncedLoss())
-	servedUntil := k.servedUntil(deadline, topics, k.brokerStopped(ctx))
-	hasStopped := servedUntil.Before(deadline) && earliest(servedUntil, k.until).Sub(k.Newest.Ended) <= k.AnnouncedLoss()
-	if !hasStopped || l.storedEnd() < l.Watermark {
-		return unknown, "no later recovery point has this partition; `tierfs status` on its brokers says why"
-	}
-	return completeUnless(k.lacksUnannounced(ctx, t, l))
+	end, ok := k.FinalEnd(ctx, t, NumberOf(l.Name), factor)
+	return ok && l.storedEnd() >= end
 }
 
 func completeUnless(loss string) (verdict, string) {

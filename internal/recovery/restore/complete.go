@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
 )
 
@@ -59,11 +60,19 @@ func (r *run) checkNotUploaded(f catalog.Finding) {
 // checkTransactions notes a log that may lack its part of a transaction. The brokers upload independently,
 // so the other partitions may have theirs.
 func (r *run) checkTransactions(ctx context.Context, l *catalog.Reader) error {
-	if !r.mayLeadAgain() || r.isWhole(ctx, l) {
+	if !r.mayLeadAgain() {
 		return nil
 	}
-	found, err := hasTransactions(ctx, l)
-	if found {
+	k := r.completeness(ctx)
+	if k != nil && k.HasSurvivor(r.volume, l.Log) {
+		return nil
+	}
+
+	split, err := hasTransactions(ctx, l)
+	if split && k != nil && (k.HasEnded(ctx, r.topicOf(l), l.Log) || endsAt(k.Newest, l.Log)) {
+		split, err = endsInTransaction(ctx, l) // its marker may have reached other partitions
+	}
+	if split {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.journal.Split = append(r.journal.Split, l.Name)
@@ -71,30 +80,23 @@ func (r *run) checkTransactions(ctx context.Context, l *catalog.Reader) error {
 	return err
 }
 
-// isWhole reports whether a log is known to have its part of each transaction that the other restored logs
-// have. Another replica has survived, or the log has all that the partition had at an orderly end. Or it ends
-// exactly at the cluster's last point, so that the restore of any log with a later transaction reports that.
-func (r *run) isWhole(ctx context.Context, l *catalog.Reader) bool {
-	k := r.completeness(ctx)
-	if k == nil {
+// endsAt reports whether a log ends exactly at the cluster's last point, which may be nil. The restore of any
+// log with a later transaction then reports that.
+func endsAt(p *clusterstate.Point, l *catalog.Log) bool {
+	if p == nil {
 		return false
 	}
-	if k.HasSurvivor(r.volume, l.Log) {
-		return true
-	}
+	then, exists := p.Log(l.TopicID, catalog.NumberOf(l.Name))
+	return exists && then.Growth == 0 && then.End == int64(l.End())
+}
 
-	number, factor := catalog.NumberOf(l.Name), 1
-	if p := k.Newest; p != nil {
-		then, exists := p.Log(l.TopicID, number)
-		if exists && then.Growth == 0 && then.End == int64(l.End()) {
-			return true
-		}
-		if saved := p.State.Topic(l.TopicID); saved != nil {
-			factor = int(saved.Replicas)
+func endsInTransaction(ctx context.Context, l *catalog.Reader) (bool, error) {
+	if l.Tail != nil { // otherwise the log has these findings already
+		if err := l.Transactions.FindOpen(ctx); err != nil {
+			return false, err
 		}
 	}
-	end, ok := k.FinalEnd(ctx, r.topicOf(l), number, factor)
-	return ok && l.End() >= end
+	return slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool { return f.Kind == catalog.OpenTransaction }), nil
 }
 
 var errTransactional = errors.New("the batch belongs to a transaction")

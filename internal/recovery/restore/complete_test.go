@@ -1,3 +1,5 @@
+//go:build system
+
 package restore
 
 import (
@@ -8,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/broker/kafka"
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
@@ -65,12 +66,13 @@ func (w *groupsWorld) addReplica(age time.Duration) {
 func TestTransactionsWithoutASurvivor(t *testing.T) {
 	const partial = "transactions in partitions such as t-0 may be partial"
 	for name, c := range map[string]struct {
-		plain, running       bool
+		plain, open, running bool
 		untilPoint, pointAge time.Duration
 		pointEnd             int64
 		reason               string
 	}{
-		"the log ends at the last point":  {pointEnd: 11},
+		"the log ends at the last point":                           {pointEnd: 11},
+		"the log ends at the last point, but inside a transaction": {pointEnd: 11, open: true, reason: partial},
 		"no transactions":                 {plain: true},
 		"no replica is running":           {untilPoint: time.Hour, reason: partial},
 		"a replica is running":            {untilPoint: time.Hour, running: true},
@@ -85,9 +87,7 @@ func TestTransactionsWithoutASurvivor(t *testing.T) {
 			w.options.Explicit, w.options.TakeOver = true, true
 			l := w.lost.Log("t-0").Upload(0, 10).Tail(10, 11)
 			if !c.plain {
-				l.Pieces[0][22] |= 0x10   // the low byte of the attributes
-				clear(l.Pieces[0][43:51]) // the producer id
-				kafka.SealBatch(l.Pieces[0])
+				l.Pieces = [][]byte{transactional(10, 7, !c.open)}
 			}
 			w.lost.PutManifests()
 			w.lost.Backup()

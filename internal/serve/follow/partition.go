@@ -38,7 +38,6 @@ type Partition struct {
 	serial   uint64           // that of the view's snapshot
 	position logview.Position
 	lacking  bool // the view is empty, although the partition may have records
-	unbacked bool // no backup has the records that follow the view
 	used     time.Time
 	building *poll     // may be nil
 	suspect  bool      // a read has failed, so the next view must come from a new poll
@@ -143,26 +142,32 @@ func (p *Partition) setLog(l *catalog.Reader, s *snapshot, extended bool) {
 	t := s.topics.WithID(p.TopicID)
 	isEmpty := origin.Past == nil && p.view.End <= p.view.Start
 	p.lacking = isEmpty && (t == nil || t.stored.Lacks(p.Number, p.view.End))
-	p.unbacked = origin.Past == nil && (t == nil || !isBackedUp(t.stored, l.Log))
 	p.reportView()
 }
 
-// isBackedUp reports whether a backup follows a log, or the log has ended with its topic.
-func isBackedUp(t catalog.Topic, l *catalog.Log) bool {
-	hasEnded := !t.Deleted.IsZero() && l.End() >= l.Watermark
-	return hasEnded || t.Coverage(catalog.NumberOf(l.Name)) == catalog.Covered
+// MayHaveLater reports whether a record that a search by time has not found in a view may be in a
+// segment that no backup will store. It logs that the client has to wait.
+func (p *Partition) MayHaveLater(ctx context.Context, view *logview.View) bool {
+	if p.bucket.past != nil || p.isBackedUp(ctx, view.Log().Log) {
+		return false
+	}
+	err := fmt.Errorf("the store ends at offset %d, and no backup shows whether later records exist", view.End)
+	p.bucket.problems.report(slog.LevelWarn, "clients get no offset for a time after the last stored record", p.String(), err)
+	return true
 }
 
-// MayHaveLater reports whether a record that a search by time has not found in a view may be in a
-// segment that only the broker has. It logs that the client has to wait.
-func (p *Partition) MayHaveLater(view *logview.View) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.unbacked {
-		err := fmt.Errorf("the store ends at offset %d, and no backup shows whether later records exist", view.End)
-		p.bucket.problems.report(slog.LevelWarn, "clients get no offset for a time after the last stored record", p.String(), err)
+// isBackedUp reports whether a backup follows the log, or has had the last round of its deleted topic.
+func (p *Partition) isBackedUp(ctx context.Context, l *catalog.Log) bool {
+	s := p.bucket.lastKnown()
+	t := s.topics.WithID(p.TopicID)
+	if t == nil {
+		return false
 	}
-	return p.unbacked
+	if t.stored.Deleted.IsZero() {
+		return t.stored.Coverage(p.Number) == catalog.Covered
+	}
+	stored, err := s.catalog.Completeness(ctx, t.stored.Cluster, time.Time{})
+	return err == nil && stored.HasEnded(ctx, t.stored, l)
 }
 
 // pastRange returns the offsets at the recovery point, or nil if the options have none.

@@ -123,7 +123,7 @@ func (s *session) listOffsets(ctx context.Context, request *kmsg.ListOffsetsRequ
 			all.start(ctx, partitionName{t.Topic, p.Partition}, p.CurrentLeaderEpoch, &result.ErrorCode, func(log *follow.Partition, view *logview.View) error {
 				found, err := findOffset(ctx, view, p.Timestamp, request.IsolationLevel == readCommitted)
 				// A bounded job takes "no such record" to mean that the log ends before its end time.
-				if err == nil && found == nil && p.Timestamp >= 0 && log.MayHaveLater(view) {
+				if err == nil && found == nil && p.Timestamp >= 0 && log.MayHaveLater(ctx, view) {
 					return kerr.LeaderNotAvailable
 				}
 				if err == nil && found != nil {

@@ -41,7 +41,7 @@ func newSource(t *testing.T) *source {
 	s.orders.Snapshot = catalogtest.EmptySnapshot()
 	s.broker.Topic = usersID
 	s.broker.Log("users-0").Upload(0, 10).Snapshot = catalogtest.EmptySnapshot()
-	s.state = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now().Add(-time.Hour)}
+	s.state = &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now().Add(-4 * time.Minute)}
 	s.addTopic("orders", catalogtest.TopicID)
 	s.addTopic("users", usersID)
 	s.state.Groups = []clusterstate.Group{{Name: "mail", Offsets: []clusterstate.Offset{{TopicID: usersID, Offset: 4}}}}
@@ -300,7 +300,7 @@ func TestReportAndProgress(t *testing.T) {
 		r := newSource(t).run(Options{Deep: deep, Progress: func(done, total, bytes int64) { last = [3]int64{done, total, bytes} }})
 		c := r.Clusters[0]
 		orders := c.Topics[0]
-		if !orders.Newest.Equal(segmenttest.Time(39)) || orders.Partitions[0].End != 40 || orders.Bytes == 0 || *c.StateAgeSeconds < 3600 {
+		if !orders.Newest.Equal(segmenttest.Time(39)) || orders.Partitions[0].End != 40 || orders.Bytes == 0 || *c.StateAgeSeconds < 240 {
 			t.Errorf("deep %t: %+v", deep, c)
 		}
 		if last[0] != 2 || last[1] != 2 || last[2] == 0 {
