@@ -243,15 +243,12 @@ func (g *generator) topicShortfall(topic, format string, args ...any) {
 
 // addRemarks adds the remarks to the plan, except for the topics that are left out.
 func (g *generator) addRemarks() {
-	g.plan.IncompleteTopics = map[string][]string{}
 	byText := func(a, b remark) int { return strings.Compare(a.text, b.text) }
 	for _, r := range slices.SortedFunc(maps.Keys(g.remarks), byText) {
 		switch topics := slices.DeleteFunc(distinct(g.remarks[r]), g.isLeftOut); {
 		case len(topics) == 0:
 		case r.shortfall:
-			line := listSome(topics, ", ") + ": " + r.text + acceptAdvice
-			g.plan.Incomplete = append(g.plan.Incomplete, line)
-			g.plan.IncompleteTopics[line] = topics
+			g.shortfall("%s: %s", listSome(topics, ", "), r.text)
 		default:
 			g.note("%s: %s", listSome(topics, ", "), r.text)
 		}

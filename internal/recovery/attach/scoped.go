@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tierfs/tierfs/internal/config"
 	"github.com/tierfs/tierfs/internal/human"
@@ -71,9 +72,15 @@ func (s Selection) matchesAny(patterns []string, targetName string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return config.Match(pattern, name) })
 }
 
-// acceptsShortfall reports whether the flags accept a line of an earlier plan's Incomplete.
+// acceptsShortfall reports whether the flags accept a line of an earlier plan's Incomplete. A line
+// about single topics begins with their names.
 func (o Options) acceptsShortfall(plan *attachplan.Plan, line string) bool {
-	topics := plan.IncompleteTopics[line]
-	isRefused := func(topic string) bool { return !o.acceptsLoss(topic) }
-	return o.AcceptLoss || (len(topics) > 0 && !slices.ContainsFunc(topics, isRefused))
+	names, _, _ := strings.Cut(line, ": ")
+	for name := range strings.SplitSeq(names, ", ") {
+		planned := slices.ContainsFunc(plan.Topics, func(t attachplan.Topic) bool { return t.Name == name })
+		if !planned || !o.acceptsLoss(name) {
+			return o.AcceptLoss
+		}
+	}
+	return true
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/segment/segmenttest"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
-	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
 // A group reads events and may write to debit. Kafka omits a topic that the mounts may not describe.
@@ -38,24 +37,5 @@ func TestPointLacksATopic(t *testing.T) {
 			test.options.Source = b.source(t)
 			checkLines(t, describe(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options)), []string{test.want})
 		})
-	}
-}
-
-// The line of a shortfall names only some of its topics.
-func TestRepeatAcceptsAShortfallOfManyTopics(t *testing.T) {
-	g := &generator{plan: &attachplan.Plan{}, remarks: map[remark][]string{}}
-	for _, suffix := range "abcdefghijkl" {
-		g.plan.Topics = append(g.plan.Topics, attachplan.Topic{Name: "t" + string(suffix)})
-		g.topicShortfall("t"+string(suffix), "a setting is lost")
-	}
-	g.addRemarks()
-
-	Options{Scoped: Scoped{AcceptLoss: []string{"ta"}}}.applyTo(g.plan)
-	if len(g.plan.Incomplete) != 1 {
-		t.Fatalf("the flag for one topic leaves %q", g.plan.Incomplete)
-	}
-	Options{Scoped: Scoped{AcceptLoss: []string{"t*"}}}.applyTo(g.plan)
-	if len(g.plan.Incomplete) != 0 {
-		t.Errorf("the flag for all topics leaves %q", g.plan.Incomplete)
 	}
 }

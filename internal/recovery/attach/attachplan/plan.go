@@ -42,8 +42,6 @@ type Plan struct {
 	// Incomplete says what the source had and the plan cannot restore, unless --accept-loss has
 	// accepted that. The plan can be executed, but the exit status is then 1.
 	Incomplete []string `json:"incomplete,omitempty"`
-	// IncompleteTopics has the topics of each such line that does not concern the whole cluster.
-	IncompleteTopics map[string][]string `json:"incomplete_topics,omitempty"`
 	// RecoveryPoint says where the group offsets come from.
 	RecoveryPoint RecoveryPoint `json:"recovery_point,omitzero"`
 	// The notes have no effect. Notes tell the operator what the plan changes or omits. Each report
