@@ -27,5 +27,15 @@ func TestBrokerEndsWithItsMount(t *testing.T) {
 		if got := m.published.BrokerChanged; !got.Equal(failed) {
 			t.Errorf("got %v, want %v", got, failed)
 		}
+
+		// The broker runs without the mount.
+		time.Sleep(72 * time.Hour)
+		failed = time.Now().Add(-time.Hour)
+		m.checked, m.published = nil, nil
+		m.heartbeat = time.Now()
+		m.putsInAMinute(t)
+		if got := m.published.BrokerChanged; !got.Equal(failed) {
+			t.Errorf("after a time without the mount, got %v, want %v", got, failed)
+		}
 	})
 }

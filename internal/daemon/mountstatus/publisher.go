@@ -160,7 +160,11 @@ func (p *publisher) dateBrokerChange(ctx context.Context, s *summary.Summary, no
 
 		// The broker may have ended long ago, together with the previous mount.
 		if p.Checkpointed != nil {
-			now = clock.NotAfter(cmp.Or(p.Checkpointed(), now), now)
+			checkpointed := clock.NotAfter(p.Checkpointed(), now).UTC()
+			now = cmp.Or(checkpointed, now)
+			if last != nil && last.BrokerStopped && checkpointed.After(last.BrokerChanged) { // it has run without a mount
+				last.BrokerChanged = checkpointed
+			}
 		}
 	}
 	if last != nil && last.VolumeID == s.VolumeID {
