@@ -132,6 +132,7 @@ type generator struct {
 	rejected   []*candidate        // the sources of leftOut, unless the flags choose none
 	remarks    map[remark][]string // the topics to which each applies
 	undecided  time.Time           // see [Proposal]
+	keepsAll   bool                // the topics have transactions, and are attached up to their orderly end
 }
 
 // remark is a line of the plan that may apply to several topics.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/attach/attachplan"
 )
 
@@ -42,6 +43,7 @@ func (g *generator) endedInOrder(ctx context.Context) bool {
 // keepTransactions decides the transactions that are open at an orderly end. p is the last complete point, or nil.
 func (g *generator) keepTransactions(ctx context.Context, p *clusterstate.Point) (err error) {
 	g.plan.Cut = g.plan.Created
+	g.keepsAll = true
 
 	var undecided []string
 	if p != nil && slices.ContainsFunc(g.allTopics(), hasAborts) && !g.isDrill() {
@@ -49,9 +51,10 @@ func (g *generator) keepTransactions(ctx context.Context, p *clusterstate.Point)
 		undecided, err = g.applyCuts(ctx, end, g.partitionsToCut(end))
 	}
 
-	// Without a point, a marker could be anywhere. The topics that remain after a deletion continue.
+	// A marker may be in a part that was not read, or in a topic that has continued after a deletion.
+	hasAllMarkers := p != nil && g.coversSource()
 	for _, d := range g.drafts {
-		if hasAborts(&d.Topic) && (p == nil || !d.source.Deleted.IsZero()) {
+		if hasAborts(&d.Topic) && (!hasAllMarkers || !d.source.Deleted.IsZero()) {
 			undecided = append(undecided, d.Name)
 		}
 	}
@@ -59,6 +62,23 @@ func (g *generator) keepTransactions(ctx context.Context, p *clusterstate.Point)
 		g.topicShortfall(topic, "a transaction that is open at the end of the log is aborted, but may be committed in other partitions")
 	}
 	return err
+}
+
+// coversSource reports whether the attach has all of the source's topics that are not deleted.
+func (g *generator) coversSource() bool {
+	others := g.sourcesByID()
+	for _, t := range g.allTopics() {
+		delete(others, t.SourceID)
+	}
+
+	for id, t := range others {
+		saved := g.state.Topic(id)
+		isDeleted := !t.Deleted.IsZero() || (saved != nil && !saved.Deleted.IsZero())
+		if !isDeleted && t.Name != catalog.RemoteLogMetadata {
+			return false
+		}
+	}
+	return true
 }
 
 func hasAborts(t *attachplan.Topic) bool {

@@ -60,6 +60,9 @@ func TestOrderlyEnd(t *testing.T) {
 		{name: "a marker is missing", debit: later, credit: open, change: (*bank).shutDown, want: []string{"credit ends at 3 with 1 commits and 0", "!incomplete"}},
 		{name: "the same with an old client", debit: "| | | r0 c0", credit: "| | | r0", change: (*bank).shutDown, want: []string{"debit ends at 2", undecided}},
 		{name: "the same without a point", debit: later, credit: open, change: func(b *bank) { b.shutDown(); b.point = nil }, want: []string{undecided}},
+		{name: "the marker is in another attach", debit: later, credit: open, change: (*bank).shutDown, selection: Selection{Topics: []string{"credit"}},
+			want: []string{undecided}},
+		{name: "a progress topic", debit: later, credit: later, change: (*bank).shutDown, selection: Selection{ProgressTopics: []string{"credit"}}, want: whole},
 		{name: "one is open at the deletion", debit: open, credit: open, change: deleteBoth, selection: both, want: []string{"incomplete: credit, debit: a transaction"}},
 
 		{name: "the broker has started again", debit: later, credit: later, change: (*bank).endLogs, want: cut},

@@ -114,7 +114,7 @@ func isConnectKey(key []byte) bool {
 func (g *generator) rewindProgress(ctx context.Context, p *clusterstate.Point) error {
 	var rewound []string
 	for _, d := range g.drafts {
-		if !d.isProgress {
+		if !d.isProgress || g.keepsAll {
 			continue
 		}
 		if p == nil || p.Logs[d.SourceID] == nil { // a newer topic may be a copy with older progress
