@@ -121,11 +121,13 @@ func TestPiecesOfAnUnverifiedUpload(t *testing.T) {
 	}
 }
 
-// An operator removes the active segment of a compacted log, so that no upload has its records.
+// An operator removes the active segment of a compacted log, so that no upload has its records. They
+// stay in the tail until the log cleaner has passed them, and then in the history.
 func TestPiecesThatACompactedLogSkips(t *testing.T) {
 	for _, skips := range []bool{false, true} {
 		w := newWorld(t, 1)
-		n := w.keeper(w.nodes[0]).node
+		k := w.keeper(w.nodes[0])
+		n := k.node
 		p := n.part()
 		p.Compacted = true
 		w.run(2)
@@ -135,8 +137,14 @@ func TestPiecesThatACompactedLogSkips(t *testing.T) {
 			p.Skipped = []backup.Range{{From: 0, Next: p.End}}
 		}
 		w.rounds(2)
-		if history := w.index(n).History; (len(history) > 0) != skips {
-			t.Errorf("with skipped offsets %t, the history is %+v", skips, history)
+		if index := w.index(n); (len(index.Partitions[0].Pieces) > 0) != skips || len(index.History) > 0 {
+			t.Errorf("with skipped offsets %t, the index is %+v", skips, index)
+		}
+
+		k.cleaned = p.End
+		w.rounds(2)
+		if index := w.index(n); len(index.Partitions[0].Pieces) > 0 || (len(index.History) > 0) != skips {
+			t.Errorf("with skipped offsets %t, the index after a pass is %+v", skips, index)
 		}
 	}
 }

@@ -28,6 +28,7 @@ type keeper struct {
 	w        *world
 	period   time.Duration
 	start    uint64 // set by DeleteRecords
+	cleaned  uint64 // the log cleaner's checkpoint
 	removed  []backup.RemovedSegment
 	unlinked bool // the broker has deleted the files of the removed segments
 	maxPack  int64
@@ -60,6 +61,7 @@ func (k *keeper) Logs() ([]backup.Log, error) {
 			continue
 		}
 		l.Start = max(l.Start, k.start)
+		l.Cleaned = max(l.Cleaned, k.cleaned)
 		l.KeepsHistory = k.period > 0
 		if l.KeepsHistory {
 			l.Removed = k.removed
