@@ -151,7 +151,7 @@ func TestKeyChanges(t *testing.T) {
 	restored.Settings = string(settings)
 	restored.Configure(fixture.Encoding{Identity: recovery.File, DecryptOnly: true})
 	restored.Tierfs(append(restore, "--gaps", "cut")...) // accepts that the active segments are lost
-	e.Must(os.RemoveAll(e.Path(".tierfs"))) // the first disk is lost, and gets no final check
+	e.Must(os.RemoveAll(e.Path(".tierfs")))              // the first disk is lost, and gets no final check
 	maps.Copy(restored.Logs, e.Logs)
 	maps.DeleteFunc(restored.Logs, func(name string, _ []byte) bool { return name > newest })
 	restored.Mount()
