@@ -38,6 +38,7 @@ var mentions = map[string][]string{
 	"internal/recovery/attach/attachplan/file.go":         {"attach --generate"},
 	"internal/backing/guard.go":                           {"mount"},
 	"internal/backing/packed.go":                          {"mount"},
+	"internal/backing/registry.go":                        {"check --repair"},
 	"internal/backing/restore.go":                         {"restore"},
 	"internal/daemon/mountstatus/publisher.go":            {"status --from"},
 	"internal/daemon/volumeops/check_offline.go":          {"mount"},
@@ -47,7 +48,9 @@ var mentions = map[string][]string{
 	"internal/daemon/process/kept.go":                     {"mount"},
 	"metrics/health/broker.go":                            {"restore --as"},
 	"metrics/health/cluster.go":                           {"seed"},
-	"metrics/health/reasons.go":                           {"rehydrate --off"},
+	"metrics/health/reasons.go":                           {"check --repair", "rehydrate --off"},
+	"metrics/health/damage.go":                            {"check --repair MOUNTPOINT"}, // a mount has its store
+	"internal/recovery/check/damage.go":                   {"check --repair"},
 	"metrics/health/store.go":                             {"probe"},
 	"internal/recovery/attach/attachdir/listen.go":        {"attach"},
 	"internal/recovery/check/drill/drill.go":              {"gc --cluster"},

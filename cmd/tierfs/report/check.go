@@ -29,7 +29,7 @@ func Checked(w io.Writer, r admin.CheckResult, all, repair bool) {
 		repairable = repairable || check.Repairable(check.Kind(g.Kind))
 	}
 	if repairable && !all && !repair {
-		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`")
+		fmt.Fprintln(w, "some findings may be repairable without data loss: run `tierfs check --repair --from STORE DIR`")
 	}
 	fmt.Fprintf(w, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
 		english.Plural(int(r.Records), "uploaded segment", ""),

@@ -23,7 +23,7 @@ func TestPrintChecked(t *testing.T) {
 	group := "12 files in 3 directories have no objects: is this the right bucket? (--all lists them)\n" +
 		"1 file has 4 findings of the kind \"gap\": restore them (--all lists them)\n" +
 		"8 partitions have lost files: restore (--all lists them)\n"
-	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair --from STORE DIR`\n"
+	const hint = "some findings may be repairable without data loss: run `tierfs check --repair --from STORE DIR`\n"
 	for show, want := range map[struct{ all, repair bool }]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer
 		Checked(&out, r, show.all, show.repair)
