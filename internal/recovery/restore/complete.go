@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafka"
+	"github.com/tierfs/tierfs/internal/broker/layout"
 	"github.com/tierfs/tierfs/internal/bucket/clusterstate"
 	"github.com/tierfs/tierfs/internal/catalog"
 )
@@ -51,8 +51,9 @@ func (r *run) checkNotUploaded(f catalog.Finding) {
 		isReplica := v != r.volume && !v.Clone() && v.Cluster == r.volume.Cluster && v.Has(f.Partition)
 		return isReplica && (v.Running || v.HasBackup())
 	}
-	isInternal := strings.HasPrefix(f.Partition, "__")
-	if r.mayLeadAgain() && !isInternal && !r.volume.HasBackup() && !slices.ContainsFunc(r.catalog.Volumes(), hasRecords) {
+	broker, _ := layout.Find(layout.Kafka, 0) // fails only for an unknown kind
+	_, excluded := broker.Classify(f.Partition)
+	if r.mayLeadAgain() && excluded != layout.InternalTopic && !r.volume.HasBackup() && !slices.ContainsFunc(r.catalog.Volumes(), hasRecords) {
 		r.journal.Behind = append(r.journal.Behind, f.String())
 	}
 }

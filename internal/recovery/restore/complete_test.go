@@ -33,14 +33,15 @@ func TestCommittedRecordsWithoutABackup(t *testing.T) {
 		change func(*groupsWorld)
 		reason string
 	}{
-		"all are uploaded":        {marks: []string{"t 0 20"}},
-		"in the active segment":   {marks: []string{"t 0 25"}, reason: lacks},
-		"a topic without uploads": {marks: []string{"t 0 20", "u 0 3"}, reason: "u-0: no segment was uploaded"},
-		"an internal topic":       {marks: []string{"t 0 20", "__consumer_offsets 0 3"}},
-		"the backup announces it": {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.lost.Backup() }},
-		"a rehearsal":             {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.options.As = "clone" }},
-		"a replica is running":    {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.addReplica(0) }},
-		"a replica is lost too":   {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.addReplica(time.Hour) }, reason: lacks},
+		"all are uploaded":                {marks: []string{"t 0 20"}},
+		"in the active segment":           {marks: []string{"t 0 25"}, reason: lacks},
+		"a topic without uploads":         {marks: []string{"t 0 20", "u 0 3"}, reason: "u-0: no segment was uploaded"},
+		"an internal topic":               {marks: []string{"t 0 20", "__consumer_offsets 0 3"}},
+		"a user's topic with underscores": {marks: []string{"t 0 20", "__u 0 3"}, reason: "__u-0: no segment was uploaded"},
+		"the backup announces it":         {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.lost.Backup() }},
+		"a rehearsal":                     {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.options.As = "clone" }},
+		"a replica is running":            {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.addReplica(0) }},
+		"a replica is lost too":           {marks: []string{"t 0 25"}, change: func(w *groupsWorld) { w.addReplica(time.Hour) }, reason: lacks},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &groupsWorld{}
