@@ -26,6 +26,7 @@ import (
 // deepChecked is like newChecked with real segment data. The first segment is remote, the second is
 // uploaded, the third is only local, and the last is active.
 type deepChecked struct {
+	location *backing.Location // that the settings name, or nil
 	*checked
 	starts  []uint64
 	logs    [][]byte

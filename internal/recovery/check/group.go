@@ -70,7 +70,7 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	NoKey:            {"are each the first encrypted segment of a partition, and the key is missing or wrong", "correct encryption.identity_file or encryption.identity_command"},
 	BadState:         {"are missing or damaged", "restore .tierfs from a backup"},
 	LocationMismatch: {"record a different store location than the settings name", "correct the settings"},
-	BadRegistry:      {"are damaged", "check the disk for errors, and restore .tierfs/partitions from a backup"},
+	BadRegistry:      {"are damaged", "check the disk for errors; " + rebuildRemedy},
 	BadIntent:        {"are damaged", "no action is needed: the file names contain all that tierfs needs"},
 	BadPartition:     {"are damaged", "check the disk for errors, and restore the files from a backup"},
 	ForeignFile:      {"have names that tierfs reserves, but were not written by tierfs", "they may have been copied there; move them elsewhere"},
@@ -207,4 +207,7 @@ func (g *groups) whyMissing(all bool) string {
 
 // unknownPartitionRemedy must not suggest a copy of another volume's entry, because that volume deletes the objects.
 const unknownPartitionRemedy = "if the directory was moved here from another log directory, move it back, and let Kafka move it; " +
-	"otherwise restore the newest copy of this volume's .tierfs"
+	"otherwise " + rebuildRemedy
+
+// rebuildRemedy is the advice for a missing or damaged registry entry.
+const rebuildRemedy = "unmount, and run `tierfs check --repair --from STORE DIR`; if that fails, restore the newest copy of this volume's .tierfs"

@@ -52,7 +52,17 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	if err := r.open(); err != nil {
 		return Result{}, err
 	}
-	if err := r.repairDisk(); err != nil {
+	state, err := r.checkState()
+	if err != nil {
+		return Result{}, err
+	}
+
+	// Whatever a repair would derive from wrong settings would be wrong too.
+	if slices.ContainsFunc(state, func(f Finding) bool { return f.Kind == LocationMismatch }) {
+		return Run(ctx, o.Options)
+	}
+
+	if err := r.repairDisk(state); err != nil {
 		return Result{}, err
 	}
 	return r.checkAndRepair(r.repairObject)
@@ -165,12 +175,8 @@ func (r *repairer) step(name string, do func() error) error {
 	return r.Step(name + ":done")
 }
 
-// repairDisk repairs the findings that a scan of the disk produces, one directory at a time.
-func (r *repairer) repairDisk() error {
-	state, err := r.checkState()
-	if err != nil {
-		return err
-	}
+// repairDisk repairs the findings in .tierfs, and then those of each directory.
+func (r *repairer) repairDisk(state []Finding) error {
 	for _, f := range state {
 		if err := r.repairStateFile(f); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/backing"
 	"github.com/tierfs/tierfs/internal/broker/segment"
 	"github.com/tierfs/tierfs/internal/bucket"
 	"github.com/tierfs/tierfs/internal/objstore"
@@ -268,5 +269,20 @@ func TestRepairWithFailingStat(t *testing.T) {
 	}
 	if _, err := r.closeHole(d.open(d.partition), &dirScan{}, index); !errors.Is(err, unix.EBADF) {
 		t.Errorf("a hole: %v", err)
+	}
+}
+
+// Whatever a repair derives from settings with a wrong location would be wrong too.
+func TestRepairWithAnotherLocationChangesNothing(t *testing.T) {
+	d, _ := newShared(t)
+	entry := ".tierfs/partitions/" + d.inc.String()
+	d.write(entry, "oops")
+	d.write(".tierfs/epoch", `{"location":{"prefix":"other"}}`)
+	d.location = &backing.Location{Prefix: "p"}
+
+	_, found, repaired, err := d.repair(nil)
+	content, _ := os.ReadFile(filepath.Join(d.path, entry))
+	if err != nil || len(repaired) > 0 || string(content) != "oops" || !strings.Contains(fmt.Sprint(found), "records that the volume is at") {
+		t.Errorf("found %q, repaired %q, %v; the entry is %s", found, repaired, err, content)
 	}
 }

@@ -47,6 +47,7 @@ func (d *deepChecked) repair(step func(string) error) (result Result, found, rep
 	d.t.Helper()
 	o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Step: step, Repaired: func(path, done string) { repaired = append(repaired, path+": "+done) }}
 	o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), bucket.Plain(d.store), d.rules(), true
+	o.Location = d.location
 	o.Progress, o.Report = func(Progress) {}, func(f Finding) { found = append(found, f.Path+": "+f.Problem) }
 	result, err = Repair(d.t.Context(), o)
 	return result, found, repaired, err

@@ -204,7 +204,7 @@ func (c *checker) loadRegistry(s *backing.State, l *directory) error {
 		case e.Type.IsDir():
 			l.found(ForeignFile, where+"/"+e.Name, "is a directory where a regular file is expected", foreignFileFix(e.Type))
 		case err != nil:
-			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
+			l.foundf(BadRegistry, where+"/"+e.Name, rebuildRemedy, "cannot be read: %v", err)
 		case nameErr == nil:
 			c.registry[inc] = r
 		}
