@@ -20,6 +20,7 @@ type registryFile struct {
 // checksumOf returns the checksum of an entry's values. Stored checksums depend on this format.
 func checksumOf(r bucket.Registration) string {
 	values := fmt.Sprintf("%s\n%s\n%s\n%t\n%s\n%d\n%d\n", r.Prefix, r.Path, r.Layout, r.Apart, r.Shared, r.Shift, r.SourceEnd)
+	values = string([]rune(values)) // like JSON, this replaces each byte that is not UTF-8
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(values)))
 }
 

@@ -2,6 +2,7 @@ package backing
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 	"testing"
 
@@ -33,5 +34,14 @@ func TestRegistryFile(t *testing.T) {
 		if got, err := parse(flipped); got != want && err == nil {
 			t.Errorf("%s is accepted", flipped)
 		}
+	}
+}
+
+// JSON cannot carry a directory's name that is not UTF-8.
+func TestRegistryFileWithInvalidName(t *testing.T) {
+	content, err := json.Marshal(newRegistryFile(bucket.Registration{Prefix: "p/i", Path: "m\xfc\xffller\xe2\x82"}))
+	var entry registryFile
+	if err := errors.Join(err, json.Unmarshal(content, &entry), entry.check("i")); err != nil {
+		t.Errorf("%s: %v", content, err)
 	}
 }
