@@ -39,7 +39,7 @@ func scenario(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.
 		}
 	}
 	b.Next("a-0")
-	b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
+	b.PutManifests(map[string][]byte{metaFile: []byte("cluster.id=C\nnode.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
 	b.AdvanceModTime(bucket.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
 	return func(t *testing.T) (Options, *catalogtest.Bucket, string) {
 		own, dir := catalogtest.New(t), t.TempDir()
@@ -100,10 +100,21 @@ func order(partitions []string, files ...string) []string {
 
 func crashEverywhere(t *testing.T, older bool, steps []string) {
 	lay := scenario(t, older)
+
+	// The store lacks committed records, which a run after a crash must report too.
+	finish := func(t *testing.T, o Options) Result {
+		t.Helper()
+		result, err := runAsPredicted(t, o)
+		if !errors.Is(err, ErrIncomplete) {
+			t.Fatalf("the restore returns %v", err)
+		}
+		return result
+	}
+
 	o, _, dir := lay(t)
 	var points []string
 	o.Step = func(name string) { points = append(points, name) }
-	want, files := mustRun(t, o), filesOf(t, dir)
+	want, files := finish(t, o), filesOf(t, dir)
 	if len(want.Lost) != 1 || !strings.Contains(strings.Join(want.Notes, "\n"), "a-0: the restore leaves out 1 segment of an earlier directory") {
 		t.Fatalf("without a crash: %+v", want)
 	}
@@ -130,7 +141,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 				o.Older = false
 			}
 			if i < ended { // from then on the restore is finished and has reported its result
-				got = mustRun(t, o)
+				got = finish(t, o)
 			}
 			if diff := cmp.Diff(want, got) + cmp.Diff(files, filesOf(t, dir)); diff != "" {
 				t.Error(diff)
